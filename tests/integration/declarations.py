@@ -4,7 +4,7 @@ import ast, functools, pathlib, re
 from typing import NamedTuple
 
 TOP = pathlib.Path(__file__).resolve().parent
-TAGS = {'full', 'abridged', 'synced', 'sanitized', 'sanitized-only', 'ram', 'serial', 'long'}
+TAGS = {'heavy', 'synced', 'sanitized', 'sanitized-only', 'ram', 'serial', 'long'}
 WHOLE = 'main'  # the case of a run that has neither arguments nor marked functions
 
 
@@ -47,7 +47,6 @@ class Script:
         self.require(self.runs, 'expected at least one run')
         for run in self.runs:
             self.require(run.tags <= TAGS, f'unknown tag {", ".join(sorted(run.tags - TAGS))}; the tags are {", ".join(sorted(TAGS))}')
-            self.require(len(run.tags & {'full', 'abridged', 'sanitized-only'}) < 2, 'full, abridged and sanitized-only exclude each other')
 
     @functools.cached_property
     def functions(self):

@@ -16,16 +16,16 @@ SANITIZED = {'TERCET_SANITIZED': '1', 'TERCET_BRIEF': '1'}
 def configurations(tags):
     """The prefix of the name, the suites and the additional environment of each test that a run with these tags stands for."""
     if 'sanitized-only' not in tags:
-        yield 'integration', ['integration', *tags & {'full', 'abridged'}], {}
+        yield 'integration', ['integration', *tags & {'heavy'}], {}
     if 'synced' in tags:
-        yield 'integration-synced', ['integration', 'full'], SYNCED
+        yield 'integration-synced', ['integration', 'heavy'], SYNCED
     if tags & {'sanitized', 'sanitized-only'}:
         yield 'sanitized', ['sanitized'], SANITIZED
 
 
 def main():
     runs = [(script, run) for script in scripts().values() for run in script.runs]
-    runs.sort(key=lambda pair: ('long' not in pair[1].tags, 'full' not in pair[1].tags))
+    runs.sort(key=lambda pair: ('long' not in pair[1].tags, 'heavy' not in pair[1].tags))
     names = set()
     for script, run in runs:
         for prefix, suites, environment in configurations(run.tags):

@@ -2,7 +2,7 @@
 """Support for the compatibility tests. It provides the programs of earlier releases, creates files that use each
 release's features, and describes trees so that they can be compared after an upgrade or a rollback.
 """
-import errno, glob, hashlib, json, os, stat, subprocess
+import errno, glob, hashlib, json, os, stat, subprocess, sys
 from typing import Any
 
 import release_cache
@@ -89,6 +89,8 @@ def released_build(commit: str = FIRST) -> str | None:
     if LEVELS[commit] > LEVELS[FOURTH]:
         targets += ['tools/tercet-notify']  # The release's container image needs it.
     entry = release_cache.get(commit, targets)
+    # tools/test compares this line with the releases that the test declares.
+    print('Using the release %s.' % {value: name for name, value in RELEASES.items()}[commit], file=sys.stderr, flush=True)
     return entry and entry + '/build'
 
 

@@ -13,7 +13,7 @@ from history import Appends, crew
 SAMPLE = '''import os, sys
 import suite
 suite.declare('ram', runs={'': 'synced sanitized',
-                           'old release': 'full serial'})
+                           'old release': 'heavy serial'})
 @suite.case
 def first(): print('first')
 @suite.case
@@ -81,14 +81,14 @@ class Test(unittest.TestCase):
         (self.top / 'test-story.py').write_text("import suite\nsuite.declare('long', subject='topic')\n")
         tests = [line.split('|') for line in self.output('meson_tests.py').splitlines()]
         self.assertEqual([(test[0], test[3], test[5]) for test in tests], [
-            ('integration-story', 'integration topic', 'parallel'), ('integration-sample-old-release', 'integration full topic', 'serial'),
-            ('integration-sample', 'integration topic', 'parallel'), ('integration-synced-sample', 'integration full topic', 'parallel'),
+            ('integration-story', 'integration topic', 'parallel'), ('integration-sample-old-release', 'integration heavy topic', 'serial'),
+            ('integration-sample', 'integration topic', 'parallel'), ('integration-synced-sample', 'integration heavy topic', 'parallel'),
             ('sanitized-sample', 'sanitized topic', 'parallel')])
         self.assertIn('1 passed', self.output('run story main'))
 
     def test_wrong_declarations(self):
         for text, error in {'': 'exactly one call', "suite.declare('ful')": 'unknown tag ful', 'suite.declare(TAGS)': 'literal',
-                            'suite.declare(runs={})': 'at least one run', "suite.declare('full abridged')": 'exclude',
+                            'suite.declare(runs={})': 'at least one run',
                             "suite.declare()\n@suite.case_after('b')\ndef a(): pass": 'a needs b',
                             'suite.declare()\n@suite.case()\ndef a(): pass': 'directly above'}.items():
             (self.top / 'topic/test-wrong.py').write_text(text)

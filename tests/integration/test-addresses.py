@@ -6,7 +6,7 @@ import os, sys, time
 import suite
 from cluster import Cluster, Writer, need_fuse, wait_until
 
-suite.declare('full', subject='servers')
+suite.declare('heavy', subject='servers')
 
 
 def logged(c, name, text):

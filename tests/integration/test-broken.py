@@ -8,7 +8,7 @@ import suite
 from cluster import Writer, need_fuse, wait_until
 from powerfs import DiskCluster
 
-suite.declare('full', subject='disks')
+suite.declare('heavy', subject='disks')
 
 
 def flip(path, at, n=64):

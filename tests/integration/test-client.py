@@ -6,7 +6,7 @@ import configparser, os, subprocess, sys, threading, time
 import suite
 from cluster import BUILD, Cluster
 
-suite.declare('full ram', subject='mounts')
+suite.declare('heavy ram', subject='mounts')
 
 
 def main():

@@ -7,7 +7,7 @@ import glob, os, shutil, sys, time
 import suite
 from cluster import Cluster, make_tree, need_fuse, same_tree, wait_until
 
-suite.declare('full', subject='disks')
+suite.declare('heavy', subject='disks')
 
 
 def flip(path, at, bit=1):

@@ -6,7 +6,7 @@ import json, os, shutil, sys
 import suite
 from cluster import Cluster, Daemon, free_ports, need_fuse, program, wait_until
 
-suite.declare('full', subject='disks')
+suite.declare('heavy', subject='disks')
 
 
 def put(path, n):

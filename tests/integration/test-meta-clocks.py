@@ -6,7 +6,7 @@ import os, sys, time
 import suite
 from cluster import BUILD, Cluster, need_fuse, wait_until
 
-suite.declare('full ram', subject='servers')
+suite.declare('heavy ram', subject='servers')
 
 SHIM = os.path.join(BUILD, 'tests', 'integration', 'libfake-clock.so')
 OFF = {'meta-1': 0, 'meta-2': 300, 'meta-3': -300}

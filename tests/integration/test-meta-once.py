@@ -7,7 +7,7 @@ import errno, os, sys, threading, time
 import suite
 from cluster import Cluster, need_fuse, wait_until
 
-suite.declare('full', subject='servers')
+suite.declare('heavy', subject='servers')
 
 
 class Worker(threading.Thread):

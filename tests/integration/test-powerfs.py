@@ -6,7 +6,7 @@ import suite
 from cluster import fails_with, need_fuse
 from powerfs import PowerFs
 
-suite.declare('full', subject='disks')
+suite.declare('heavy', subject='disks')
 
 LOSSES = 40
 

@@ -10,7 +10,7 @@ import os, signal, sys, threading, time
 import suite
 from cluster import Cluster, need_fuse, wait_until
 
-suite.declare('full', subject='servers')
+suite.declare('heavy', subject='servers')
 
 MEMBERS = ('meta-1', 'meta-2', 'meta-3')
 

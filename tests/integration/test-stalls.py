@@ -8,7 +8,7 @@ import contextlib, json, os, signal, sys, threading, time
 import suite
 from cluster import BUILD, Cluster, Writer, need_fuse, wait_until
 
-suite.declare('full serial', subject='servers')  # It counts elections.
+suite.declare('heavy serial', subject='servers')  # It counts elections.
 
 SHIM = os.path.join(BUILD, 'tests', 'integration', 'libslow-sync.so')
 STALL, TRIES = 2.2, 3

@@ -50,7 +50,7 @@ def select_tests(names):
              if 'tercet:integration' in test['suite']}
     if not names:
         return {name: test for name, test in tests.items()
-                if 'tercet:full' not in test['suite'] and uses_mount(script_of(test))}
+                if 'tercet:heavy' not in test['suite'] and uses_mount(script_of(test))}
     try:
         return {name: tests[name] for name in (name.removeprefix('integration-') for name in names)}
     except KeyError as name:

@@ -4,8 +4,8 @@ test('lint', find_program('python3'),
   depends: [raft_lib, client_lib], suite: 'lint', protocol: 'tap', timeout: 60)
 test('lint of new files', find_program('python3'),
   args: ['-B', files('new.py'), meson.project_source_root(), meson.project_build_root()],
-  suite: ['lint', 'full'], protocol: 'tap', timeout: 900, env: fast_malloc_env)
-test('test-linters', find_program('test-new.py'), suite: ['lint', 'full'], timeout: 120)
+  suite: 'lint', protocol: 'tap', timeout: 900, env: fast_malloc_env)
+test('test-linters', find_program('test-new.py'), suite: 'lint', timeout: 120)
 test('test-reuse', find_program('test-reuse.py'), suite: 'lint', timeout: 60)
 test('reference pages', find_program('python3'),
   args: [files('reference.py'), meson.project_source_root()],
@@ -13,3 +13,4 @@ test('reference pages', find_program('python3'),
 test('group iterator', find_program('python3'),
   args: [files('groups.py'), meson.project_source_root()],
   suite: 'lint', protocol: 'tap', timeout: 60)
+test('tiers', find_program('python3'), args: ['-B', files('tiers.py'), meson.project_build_root()], suite: 'lint', protocol: 'tap')

@@ -15,15 +15,15 @@ foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay',
     executable('model-' + name, name + '.c', link_with: explore_lib,
       include_directories: include_directories('..'),
       dependencies: [common_dep, xxhash_dep], c_args: ['-Wno-conversion']),
-    protocol: 'tap', suite: ['model', 'full'], timeout: 300, env: fast_malloc_env)
+    protocol: 'tap', suite: 'model', timeout: 300, env: fast_malloc_env)
 endforeach
 # This one runs the state machine's own arithmetic.
 test('model-expiry',
   executable('model-expiry', 'expiry.c', '../../src/meta/fsm/expiry_horizon.c', link_with: explore_lib, include_directories: tests_inc,
     dependencies: [common_dep, xxhash_dep]),
-  protocol: 'tap', suite: ['model', 'full'], timeout: 300, env: fast_malloc_env)
+  protocol: 'tap', suite: 'model', timeout: 300, env: fast_malloc_env)
 # This one explores the storage node's own decision.
 test('model-retire',
   executable('model-retire', 'retire.c', link_with: explore_lib, include_directories: include_directories('..'),
     dependencies: [storage_dep, xxhash_dep], c_args: ['-Wno-conversion']),
-  protocol: 'tap', suite: ['model', 'full'], timeout: 300, env: fast_malloc_env)
+  protocol: 'tap', suite: 'model', timeout: 300, env: fast_malloc_env)

@@ -130,12 +130,12 @@ test('sim custody classes', sim_custody, args: ['--classes', '--runs=12'] + fewe
 # A few seeds in every test run; `sim --runs=N --seed=M` is the soak. The same seeds each time: a failure replays.
 foreach faults : ['none', 'all', 'net,kill-store,partition', 'kill-meta,pause,power', 'kill-client,partition,clock']
   test('sim ' + faults, sim_exe, args: [faults == 'all' ? '--runs=3' : '--runs=1', '--time=8', '--faults=' + faults] + fewer,
-    suite: faults == 'all' ? 'sim' : ['sim', 'full'], timeout: 300)
+    suite: 'sim', timeout: 300)
 endforeach
 test('sim swarm', sim_exe, args: ['--swarm', '--runs=12', '--time=4', '--coverage'] + fewer_varied, suite: 'sim', timeout: 300)
 test('sim kernel', sim_exe, args: ['--swarm', '--kernel', '--runs=8', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300)
 test('sim locks', sim_exe, args: ['--swarm', '--lockers', '--runs=6', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300)
-test('sim outlive', sim_exe, args: ['--outlive', '--runs=1', '--time=8', '--faults=kill-client,kill-meta,net,pause'], suite: ['sim', 'full'], timeout: 300)
+test('sim outlive', sim_exe, args: ['--outlive', '--runs=1', '--time=8', '--faults=kill-client,kill-meta,net,pause'], suite: 'sim', timeout: 300)
 test('sim behind outlive', sim_exe, args: ['--behind', '--outlive', '--runs=3', '--time=6', '--faults=kill-client,kill-meta,net,pause'] + fewer, suite: 'sim', timeout: 300)
 test('sim evict', sim_exe, args: ['--evict', '--kernel', '--behind', '--outlive', '--runs=3', '--time=6', '--faults=kill-client,kill-meta,net,pause'] + fewer, suite: 'sim', timeout: 300)
 test('sim behind', sim_exe, args: ['--swarm', '--behind', '--runs=8', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300)
@@ -153,7 +153,7 @@ test('sim relay', sim_exe, suite: 'sim', timeout: 300,
   args: ['--relay', '--runs=3', '--time=6', '--stores=5', '--faults=move,net,partition,pause,kill-store,kill-client'] + fewer)
 test('sim distant', sim_exe, suite: 'sim', timeout: 300,
   args: ['--distant', '--relay', '--runs=3', '--time=10', '--faults=net,partition,pause,kill-store,kill-client'] + fewer)
-test('sim moves', sim_exe, args: ['--runs=1', '--time=8', '--stores=5', '--faults=move'], suite: ['sim', 'full'], timeout: 300)
+test('sim moves', sim_exe, args: ['--runs=1', '--time=8', '--stores=5', '--faults=move'], suite: 'sim', timeout: 300)
 test('sim moves and faults', sim_exe, suite: 'sim', timeout: 300,
   args: ['--runs=3', '--time=8', '--stores=5', '--faults=move,net,partition,kill-store,kill-client,kill-meta'] + fewer)
 test('sim classes', sim_exe, suite: 'sim', timeout: 300,
@@ -164,30 +164,39 @@ test('sim stripes', sim_exe, suite: 'sim', timeout: 300,
 test('sim stripes swarm', sim_exe, args: ['--swarm', '--faults=classes', '--runs=5', '--time=5'] + fewer, suite: 'sim', timeout: 300)
 test('sim replicas', sim_exe, suite: 'sim', timeout: 300,
   args: ['--runs=3', '--time=6', '--stores=5', '--faults=replicas,net,partition,power,kill-store,kill-client,kill-meta'] + fewer)
-test('sim rot', sim_exe, args: ['--runs=1', '--time=8', '--faults=rot,kill-store,kill-client,net,partition'], suite: ['sim', 'full'],
+test('sim rot', sim_exe, args: ['--runs=1', '--time=8', '--faults=rot,kill-store,kill-client,net,partition'], suite: 'sim',
   timeout: 300)
 test('sim damage', sim_exe, args: ['--runs=2', '--time=5', '--stores=4', '--faults=damage,kill-meta,power'] + fewer, suite: 'sim',
   timeout: 300)
 test('sim members', sim_exe, suite: 'sim', timeout: 300,
   args: ['--runs=2', '--time=5', '--stores=4', '--faults=members,nodes,kill-meta,kill-store,partition,net'] + fewer)
 test('sim keys', sim_exe, args: ['--swarm', '--keys', '--runs=8', '--time=5'] + fewer_varied, suite: 'sim', timeout: 300)
-test('sim full disks', sim_exe, args: ['--runs=1', '--time=8', '--faults=full,kill-meta,kill-store,power'], suite: ['sim', 'full'], timeout: 300)
-test('sim mounts', sim_exe, args: ['--runs=1', '--time=12', '--faults=mounts,kill-meta,net'], suite: ['sim', 'full'], timeout: 300)
+test('sim full disks', sim_exe, args: ['--runs=1', '--time=8', '--faults=full,kill-meta,kill-store,power'], suite: 'sim', timeout: 300)
+test('sim mounts', sim_exe, args: ['--runs=1', '--time=12', '--faults=mounts,kill-meta,net'], suite: 'sim', timeout: 300)
 test('sim restores', sim_exe, args: ['--restores', '--behind', '--runs=3', '--time=12'] + fewer, suite: 'sim', timeout: 300)
 test('sim restores and moves', sim_exe, args: ['--restores', '--runs=1', '--time=12', '--stores=5', '--faults=move,net,kill-store'],
-  suite: ['sim', 'full'], timeout: 300)
+  suite: 'sim', timeout: 300)
 test('sim restores and classes', sim_exe, suite: 'sim', timeout: 300,
   args: ['--restores', '--runs=1', '--time=12', '--stores=5', '--faults=classes,move,kill-store'])
 test('sim restores and replicas', sim_exe, args: ['--restores', '--runs=2', '--time=12', '--stores=5', '--faults=replicas,net,kill-store'],
-  suite: ['sim', 'full'], timeout: 300)
+  suite: 'sim', timeout: 300)
 test('sim lost disks', sim_exe, args: ['--runs=3', '--time=4', '--faults=all,erase'] + fewer, suite: 'sim', timeout: 300)
 
 # The simulators' command lines, the driver of tools/soak, and the order of random draws.
 if not sanitized
   test('sim options', find_program('python3'), suite: 'sim', timeout: 600, args: ['-B', files('test-options.py', 'soak.py'),
     sim_exe, sim_custody, sim_gateway, sim_gateway_names, sim_life, sim_owners, sim_verdict, sim_versions])
+  first_seed = 1000000 + 1000 * import('fs').read('../tiers/counter').strip().to_int()
+  test('sim new seeds', find_program('soak.py'), suite: 'sim', timeout: 600,
+    args: [meson.project_build_root(), '--first-seed=@0@'.format(first_seed), '--rounds=1', '--jobs=1'])
   test('sim soak driver', find_program('python3'), args: ['-B', files('test-soak.py')], suite: 'lint', timeout: 300)
   test('sim draw order', find_program('lint-draws.py'), args: meson.project_source_root(), suite: 'lint', protocol: 'tap', timeout: 120)
+endif
+
+# tools/test compiles its AddressSanitizer build with Clang, and the optimized one with GCC.
+if get_option('b_sanitize').contains('address') and import('fs').is_dir('../../build-test')
+  test('sim replay', find_program('python3'), suite: 'compilers', protocol: 'tap', timeout: 600,
+    args: ['-B', files('test-replay.py'), meson.project_source_root() / 'build-test', meson.project_build_root()])
 endif
 
 # With a rule off some seed must fail, else the simulation proves nothing about it. The suite "rules" looks for seeds

@@ -16,7 +16,7 @@ foreach run : [
   # name, arguments, suites
   ['together', ['--balanced', '--seeds=1', '--steps=400'], ['integration']],
   ['together-cases', ['--replay', cases], ['integration']],
-  ['together-seeds', ['--seeds=2-3'], ['integration', 'full']],
+  ['together-seeds', ['--seeds=2-3'], ['integration', 'heavy']],
 ]
   test(run[0], together, args: run[1], suite: run[2], timeout: 900, env: integration_env, priority: 1) # long tests start first
 endforeach

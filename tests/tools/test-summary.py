@@ -1,51 +1,47 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The totals of tools/test: skips are counted, and CI accepts only those that the machine forces."""
-import json, os, subprocess, sys, tempfile
+import contextlib, io, os, subprocess, sys, tempfile
 
-SUMMARY = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'summary.py')
+TESTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..')
+sys.path.insert(0, TESTS + '/tiers')
+import summary  # noqa: E402
+
 PASSED, FAILED, SKIPPED = '1 passed, 0 failed, 0 skipped', '0 passed, 1 failed, 0 skipped', '0 passed, 0 failed, 1 skipped'
-# meson's result (None: it ran no test), the test's output, the stage's exit status, the last line by hand and in CI
+# the result, the test's output, the last line by hand and in CI
 CASES = (
-    ('OK', 'ok: a SKIP in the middle of a line', 0, PASSED, PASSED),
-    ('FAIL', 'SKIP (machine): one part needs root', 1, FAILED, FAILED),
-    ('TIMEOUT', '', 1, FAILED, FAILED),
-    ('SKIP', 'SKIP (machine): needs root', 0, SKIPPED, SKIPPED),
-    ('SKIP', 'SKIP: prometheus is not installed', 0, SKIPPED, FAILED),
-    ('SKIP', '', 0, SKIPPED, FAILED),
-    ('SKIP', '1..0 # SKIP this clone is shallow', 0, SKIPPED, FAILED),
-    ('OK', 'ok: first part\nSKIP (machine): one part needs Linux 6.6\n', 0, SKIPPED, SKIPPED),
-    ('OK', 'SKIP (machine): one part needs root\nSKIP: another needs wget\n', 0, SKIPPED, FAILED),
-    ('OK', 'ok 1 - form\nok 2 - spelling # SKIP codespell is not installed\n', 0, SKIPPED, FAILED),
-    ('OK', '', 1, '1 passed, 1 failed, 0 skipped', '1 passed, 1 failed, 0 skipped'),
-    (None, '', 1, FAILED, FAILED),
-    (None, '', 0, FAILED, FAILED),
+    ('OK', 'ok: a SKIP in the middle of a line', PASSED, PASSED),
+    ('FAIL', 'SKIP (machine): one part needs root', FAILED, FAILED),
+    ('TIMEOUT', '', FAILED, FAILED),
+    ('SKIP', 'SKIP (machine): needs root', SKIPPED, SKIPPED),
+    ('SKIP', 'SKIP: prometheus is not installed', SKIPPED, FAILED),
+    ('SKIP', '', SKIPPED, FAILED),
+    ('SKIP', '1..0 # SKIP this clone is shallow', SKIPPED, FAILED),
+    ('OK', 'ok: first part\nSKIP (machine): one part needs Linux 6.6\n', SKIPPED, SKIPPED),
+    ('OK', 'SKIP (machine): one part needs root\nSKIP: another needs wget\n', SKIPPED, FAILED),
+    ('OK', 'ok 1 - form\nok 2 - spelling # SKIP codespell is not installed\n', SKIPPED, FAILED),
 )
 
-for result, output, status, *wanted in CASES:
-    with tempfile.TemporaryDirectory() as directory:
-        with open(directory + '/stages', 'w') as f:
-            f.write('some tests\t61\t7\t%d\n' % status)
-        if result:
-            with open(directory + '/some tests.json', 'w') as f:
-                json.dump({'name': 'a test', 'result': result, 'stdout': output, 'duration': 9, 'stderr': 'CPU time: 3.0 s\n'}, f)
-        for ci, want in zip(('', 'true'), wanted):
-            r = subprocess.run([sys.executable, SUMMARY, directory, '62', '60'], env={**os.environ, 'CI': ci},
-                               capture_output=True, text=True)
-            assert r.stdout.endswith('\n' + want + '\n') and '1:01    0:07  some tests' in r.stdout, (result, output, ci, r)
-            assert '0:02 OVER the budget' in r.stdout and ('0:09    0:03  a test' in r.stdout) == bool(result), r
-            assert r.returncode == (0 if ' 0 failed' in want else 1), (result, output, ci, r)
+
+def totals(tests, ci=False):
+    with contextlib.redirect_stdout(io.StringIO()) as out:
+        summary.print_costs([], tests)
+        succeeded = summary.print_totals([(test, *summary.verdict(test, ci)) for test in tests])
+    return succeeded, out.getvalue()
+
+
+for result, output, *wanted in CASES:
+    for ci, want in zip((False, True), wanted):
+        succeeded, out = totals([{'name': 'a test', 'result': result, 'stdout': output, 'duration': 9, 'stderr': 'CPU time: 3.0 s\n'}], ci)
+        assert out.endswith('\n' + want + '\n') and '0:09    0:03  a test' in out, (result, output, ci, out)
+        assert succeeded == (' 0 failed' in want), (result, output, ci, out)
 
 
 def excerpt(stdout, stderr='', result='FAIL', copies=1):
     """Returns the lines that the summary shows below the names of the failed tests."""
     test = {'name': 'a test', 'result': result, 'stdout': stdout, 'duration': 9, 'stderr': stderr + '\nCPU time: 3.0 s\n'}
-    with tempfile.TemporaryDirectory() as directory:
-        with open(directory + '/stages', 'w') as stages, open(directory + '/tests.json', 'w') as log:
-            stages.write('tests\t61\t7\t1\n')
-            log.write((json.dumps(test) + '\n') * copies)
-        out = subprocess.run([sys.executable, SUMMARY, directory, '62'], capture_output=True, text=True).stdout
-    assert out.endswith('\n0 passed, %d failed, 0 skipped\n' % copies) and out.count('(tests): ' + result) == copies, out
+    _, out = totals([test] * copies)
+    assert out.endswith('\n0 passed, %d failed, 0 skipped\n' % copies) and out.count('a test: ' + result) == copies, out
     return [line.strip() for line in out.split('\nFailed:\n')[1].splitlines() if line.startswith('    ')]
 
 
@@ -67,7 +63,7 @@ for copies, total in (1, 6), (8, 24), (30, 30):
     assert len(got) == total and all(len(line) == 240 and line.endswith(' end') for line in got), got
 
 # Every test runs under measure.py, which must pass on its verdict.
-MEASURE = os.path.join(os.path.dirname(SUMMARY), 'measure.py')
+MEASURE = os.path.join(TESTS, 'measure.py')
 for niceness in '0', '5':
     for script, status in (':', 0), ('exit 77', 77), ('kill -KILL $$', 137), ('(true &) | cat; exit 1', 1):
         r = subprocess.run([sys.executable, MEASURE, niceness, 'sh', '-c', 'echo out; ' + script], capture_output=True, text=True)

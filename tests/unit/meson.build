@@ -226,7 +226,7 @@ lies_src = files('lies.c') # what a client with a program of its own may send
 test('test-meta-liar',
   executable('test-meta-liar', 'test-meta-liar.c', lies_src, link_with: [meta_world_lib, wire_gen_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_dep, sim_dep]),
-  protocol: 'tap', suite: ['unit', 'full'], timeout: 120, env: sim_env)
+  protocol: 'tap', suite: 'unit', timeout: 120, env: sim_env)
 
 # storage nodes in a simulated world with a leader that is only a map
 storage_world_lib = static_library('storage_world', 'storage-world.c', include_directories: tests_inc,

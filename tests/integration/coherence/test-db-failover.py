@@ -22,7 +22,7 @@ import suite
 from cluster import Cluster, Daemon, isolate_mounts, need_fuse, skip, wait_until
 from manual import sections
 
-suite.declare('full ram long', runs={'postgresql': '', 'mariadb': ''})
+suite.declare('heavy ram long', runs={'postgresql': '', 'mariadb': ''})
 
 MOUNT, START = sections('docs/guide/recipes.md')['Database failover']
 USER = pwd.getpwnam('nobody')

@@ -23,7 +23,7 @@ import suite
 from cluster import Cluster, need_fuse, need_root, read, sh, skip, write
 from manual import sections
 
-suite.declare('full ram')
+suite.declare('heavy ram')
 
 PROGRAMS = '/usr/lib/dovecot/'
 SETTINGS, = sections('docs/guide/recipes.md', 'ini')['Dovecot']

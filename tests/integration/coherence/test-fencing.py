@@ -19,7 +19,7 @@ import released
 from cluster import Cluster, fails_with, may_fail_with, need_fuse, program, read, read_tree, wait_until, write, write_tree
 from gateway import Gateway
 
-suite.declare('long', runs={'': '', 'fourth': 'full'})
+suite.declare('long', runs={'': '', 'fourth': 'heavy'})
 
 
 class Service:

@@ -16,7 +16,7 @@ import sys
 import suite
 from cluster import Cluster, need_fuse, read, sh, skip
 
-suite.declare('full ram')
+suite.declare('heavy ram')
 
 RECORDS = int(sys.argv[1]) if sys.argv[1:] else 45
 TDB_NOMMAP, TDB_INSERT = 8, 2

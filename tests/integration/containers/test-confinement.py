@@ -16,7 +16,7 @@ from callers import run_as, tercet
 from cluster import Cluster, fails_with, may_fail_with, need_fuse, need_root, read, sh, write
 from mount_message import send
 
-suite.declare(runs={'': '', 'second': 'full'})
+suite.declare(runs={'': '', 'second': 'heavy'})
 
 TRASH_LIST, TRASH, CLONE_TREE = 24, 44, 47  # message types
 RESTORE, DROP = 1, 2

@@ -13,7 +13,7 @@ from csi import Driver, capability, fails, grpc
 from cluster import (Cluster, Mount, fails_with, isolate_mounts, make_tree, need_fuse, need_root, program, read, read_tree, same_tree,
                      sh, wait_until, write)
 
-suite.declare(runs={'': '', 'kills model': 'full'})
+suite.declare(runs={'': '', 'kills model': 'heavy'})
 
 MIB = 1 << 20
 

@@ -11,7 +11,7 @@ import suite
 from cluster import BUILD, Cluster, fails_with, isolate_mounts, need_fuse, need_root, program, read, sh, wait_until, write
 from released import FOURTH, PREVIOUS, need_release
 
-suite.declare('ram', runs={'': '', 'fourth': 'full', 'previous': 'full'})
+suite.declare('ram', runs={'': '', 'fourth': 'heavy', 'previous': 'heavy'})
 
 SOURCE = os.path.dirname(os.path.abspath(__file__)) + '/../../..'
 CONTAINER = '''

@@ -19,7 +19,7 @@ import released
 from cluster import Cluster, fails_with, isolate_mounts, may_fail_with, need_fuse, read, read_tree, sh, wait_until, write
 from mount_message import CLAIM, INVAL, PERM, RELEASE, SHARE, change_owner
 
-suite.declare(runs={'': '', 'fourth': 'full'})
+suite.declare(runs={'': '', 'fourth': 'heavy'})
 
 ONCE, ONE_POD, MANY = 'SINGLE_NODE_MULTI_WRITER', 'SINGLE_NODE_SINGLE_WRITER', 'MULTI_NODE_MULTI_WRITER'
 

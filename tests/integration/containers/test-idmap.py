@@ -24,7 +24,7 @@ from callers import enter_container, run_as, tercet
 from cluster import (BUILD, SANITIZER_REPORTS, Cluster, Mount, fails_with, may_fail_with, need_fuse, need_root, program, read, sh, skip,
                      skip_part, write)
 
-suite.declare(runs={'': '', 'fourth': 'full', 'previous': 'full'})
+suite.declare(runs={'': '', 'fourth': 'heavy', 'previous': 'heavy'})
 
 NODE_OPTIONS = 'snapdir=none,containers=restricted'
 USER, OTHER, TEAM, UNMAPPED = 2001, 2002, 3000, 70000

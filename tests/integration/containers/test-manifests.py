@@ -11,7 +11,7 @@ import http.client, os, shlex, shutil, signal, socket, subprocess, sys, tempfile
 import suite
 from cluster import BUILD, LET_GO, SKIP, need_fuse, program, read, read_tree, sh, wait_until, write
 
-suite.declare('full', runs={'compose': '', 'kubernetes': '', 'kubernetes-plaintext': ''})
+suite.declare('heavy', runs={'compose': '', 'kubernetes': '', 'kubernetes-plaintext': ''})
 
 PACKAGING = os.path.abspath(os.path.join(os.path.dirname(__file__), '../../../packaging'))
 NAMESPACE = 'files'

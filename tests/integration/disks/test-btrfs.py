@@ -6,7 +6,7 @@ import os, shutil, subprocess, sys, tempfile
 import suite
 from cluster import SKIP, Cluster, sh, wait_until
 
-suite.declare('full')
+suite.declare('heavy')
 
 
 def check(first, second):

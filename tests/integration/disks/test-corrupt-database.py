@@ -7,7 +7,7 @@ import os
 import suite
 from cluster import Cluster, need_fuse, read, wait_until, write
 
-suite.declare('full')
+suite.declare('heavy')
 
 SERVERS = ('meta-1', 'meta-2', 'meta-3')
 NO_DATABASE = 'has no usable database'

@@ -23,7 +23,7 @@ import suite
 from cluster import BUILD, Cluster, fails_with, isolate_mounts, may_fail_with, need_fuse, read, sh, skip, wait_until, write
 from released import THIRD, need_release, with_programs_of
 
-suite.declare('full', runs={'flushes': '', 'halves': '', 'moves': '', 'full': '', 'third': ''})
+suite.declare('heavy', runs={'flushes': '', 'halves': '', 'moves': '', 'full': '', 'third': ''})
 
 MIB = 1 << 20
 

@@ -9,7 +9,7 @@ import os, shutil, sys
 import suite
 from cluster import Cluster, make_tree, need_fuse, same_tree, wait_until
 
-suite.declare('full')
+suite.declare('heavy')
 
 
 def stores(c):

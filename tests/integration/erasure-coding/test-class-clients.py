@@ -19,7 +19,7 @@ from fragments import BLOCK, UNSTRIPED_BLOCKS, fragment_files, replica_bytes
 from released import FOURTH, describe, need_release
 from six_disks import SixDisks
 
-suite.declare('full ram')
+suite.declare('heavy ram')
 
 MIB = 1 << 20
 FILE_BYTES = 10 * MIB  # more than a span

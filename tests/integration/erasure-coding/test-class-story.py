@@ -24,7 +24,7 @@ from cluster import is_ongoing, read, sh, skip, wait_until
 from drill import MOUNT, Drill, Writer, drop_log
 from fragments import allocated, fragment_files, read_stripes, replica_bytes
 
-suite.declare('full long', runs={'': '', 'old-backup': ''})
+suite.declare('heavy long', runs={'': '', 'old-backup': ''})
 
 MIB = 1 << 20
 DISKS = '/srv/disk1 /srv/disk2'

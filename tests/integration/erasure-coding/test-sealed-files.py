@@ -11,7 +11,7 @@ import suite
 from cluster import Cluster, need_fuse, program, wait_until
 from fragments import fragment_files, replica_bytes
 
-suite.declare('full')
+suite.declare('heavy')
 
 MIB = 1 << 20
 DATA = random.Random(1).randbytes(MIB)

@@ -21,7 +21,7 @@ from fragments import BLOCK, SPAN_BLOCKS, UNSTRIPED_BLOCKS, blocks_of, fragment_
 from released import FOURTH, released_build
 from six_disks import NODES, SixDisks
 
-suite.declare('full long', runs={'ext4': ''})
+suite.declare('heavy long', runs={'ext4': ''})
 
 MIB = 1 << 20
 DISK_MIB, MEMORY_MIB = 600, 96

@@ -10,7 +10,7 @@ import suite
 from cluster import Cluster, need_fuse, wait_until
 from gateway import Gateway
 
-suite.declare('full ram')
+suite.declare('heavy ram')
 
 FILES = int(sys.argv[1]) if len(sys.argv) > 1 else 20000
 LIMIT_MIB = 48

@@ -23,7 +23,7 @@ from keys import add
 from s3 import Client, S3Gateway, make_key
 from webdriver import KEYS, Browser, installed
 
-suite.declare('full ram long')
+suite.declare('heavy ram long')
 
 ALL_WELL = 'Available, but not redundant'  # the verdict on a cluster that runs on one machine
 PAGES = {'/': ALL_WELL, '/files/': 'readme.txt', '/files/odd/': '<img', '/files/readme.txt': 'Hello', '/trash/': 'deleted.txt',

@@ -17,7 +17,7 @@ from cluster import BUILD, need_fuse
 from machines import PATH, Lan, WithSsh
 from manual import SOURCE, sections
 
-suite.declare(runs={'readme': '', 'installing': 'full'})
+suite.declare(runs={'readme': '', 'installing': 'heavy'})
 
 HOSTS = ('m1', 'm2', 'm3', 'c1')
 

@@ -11,7 +11,7 @@ import suite
 from cluster import BUILD, LET_GO, need_root, program, skip
 from packages import SOURCE, make_packages, run
 
-suite.declare('full')
+suite.declare('heavy')
 
 # An overlay of this system: what dpkg does there is gone with the namespace.
 WITHIN = 'set -e\n' + LET_GO + '''

@@ -13,7 +13,7 @@ from cluster import BUILD, Cluster, Mount, need_fuse, read_tree, wait_until, wri
 from gateway import Gateway
 from released import SECOND, format_with, need_release, tercet, with_programs_of
 
-suite.declare('full ram')
+suite.declare('heavy ram')
 
 TREE = {'README': 'top', 'src/main.c': 'main', 'src/lib/a.c': 'a'} | {'many/%d' % i: str(i) for i in range(70)}
 OLD_ENOUGH = 1.1    # seconds; below feature level 18 the trash may drop younger files

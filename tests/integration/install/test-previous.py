@@ -23,7 +23,7 @@ from released_services import (continue_bucket, continue_mirror, continue_settin
                                start_settings)
 
 suite.declare(runs={'data': '', 'data second': '', 'data third': '', 'data fourth': '',
-                    'upgrade': 'full', 'upgrade second': 'full', 'upgrade third': 'full', 'upgrade fourth': 'full'})
+                    'upgrade': 'heavy', 'upgrade second': 'heavy', 'upgrade third': 'heavy', 'upgrade fourth': 'heavy'})
 
 SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', '..')
 RELEASE = RELEASES[sys.argv[2]] if sys.argv[2:] else PREVIOUS

@@ -15,7 +15,7 @@ from cluster import BUILD, need_fuse, read, skip_part, wait_until
 from machines import PATH, Lan
 from manual import SOURCE, sections
 
-suite.declare('full long')
+suite.declare('heavy long')
 
 PAGE = 'docs/guide/recipes.md'
 COMMANDS = sections(PAGE)

@@ -24,7 +24,7 @@ from released_classes import add_class, continue_coded, read_without_a_node, sta
 from released_locks import continue_locks, continue_versions, start_locks, start_versions
 from released_services import continue_bucket, continue_mirror, continue_settings, start_bucket, start_mirror, start_settings
 
-suite.declare('full', runs={'first': '', 'second': '', 'third': '', 'fourth': '', 'previous': ''})
+suite.declare('heavy', runs={'first': '', 'second': '', 'third': '', 'fourth': '', 'previous': ''})
 
 PARTS = sys.argv[1:] or RELEASES
 if {'fourth', 'previous'} & set(PARTS):

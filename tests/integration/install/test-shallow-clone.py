@@ -9,7 +9,7 @@ import glob, os, shutil, subprocess, sys, tempfile
 import suite
 from cluster import BUILD, LET_GO, need_fuse, need_root, skip
 
-suite.declare('full')
+suite.declare('heavy')
 
 SOURCE = os.path.abspath(os.path.join(os.path.dirname(__file__), '..', '..', '..'))
 # A machine of its own, but for its files: whatever is started ends with it.

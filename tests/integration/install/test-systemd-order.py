@@ -7,7 +7,7 @@ import suite
 from systemd_machines import BootedLan
 from cluster import need_fuse, wait_until
 
-suite.declare('full')
+suite.declare('heavy')
 
 DISK = '/srv/data-1.a'  # its unit name needs escaping
 # Each way to mount from a login session, by mount point.

@@ -11,7 +11,7 @@ import suite
 from cluster import need_fuse, wait_until
 from systemd_machines import BootedLan
 
-suite.declare('full')
+suite.declare('heavy')
 
 
 def stores(m):

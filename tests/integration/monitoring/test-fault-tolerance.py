@@ -10,7 +10,7 @@ import suite
 from cluster import program, wait_until
 from drill import Drill, python
 
-suite.declare('full')
+suite.declare('heavy')
 
 SETTINGS = 'pg_count = 32\nnode_heartbeat_ms = 500\nnode_suspect_ms = 2s\nnode_down_ms = 4s'
 GET = '''

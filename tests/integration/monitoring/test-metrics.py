@@ -10,7 +10,7 @@ import suite
 from cluster import Cluster, Writer, need_fuse, program, skip_part, wait_until
 from gateway import MIB, Gateway
 
-suite.declare(runs={'': 'abridged', 'promtool': 'full'})
+suite.declare(runs={'': '', 'promtool': 'heavy'})
 
 
 def get(g, path, **headers):

@@ -10,7 +10,7 @@ import suite
 from cluster import Cluster, Daemon, Writer, free_ports, have_root, need_fuse, skip, wait_until
 from gateway import Gateway
 
-suite.declare('full')
+suite.declare('heavy')
 
 SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', '..')
 

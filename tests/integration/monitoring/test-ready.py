@@ -8,7 +8,7 @@ import concurrent.futures, json, os, shutil, signal
 import suite
 from cluster import Cluster, wait_until
 
-suite.declare('full')
+suite.declare('heavy')
 
 
 def ready(c, name, *options):

@@ -19,7 +19,7 @@ import suite
 from cluster import BUILD, MNT_DETACH, Cluster, Mount, isolate_mounts, need_fuse, program, read, sh, wait_until, write
 from released import THIRD, need_release, with_programs_of
 
-suite.declare(runs={'': '', 'third': 'full'})
+suite.declare(runs={'': '', 'third': 'heavy'})
 
 LIBC = ctypes.CDLL(None)
 MNT_EXPIRE = 4

@@ -15,7 +15,7 @@ import suite
 from cluster import BUILD, Cluster, need_fuse, read, wait_until, write
 from released import SECOND, need_release, with_programs_of
 
-suite.declare('full', runs={'': '', 'second': ''})
+suite.declare('heavy', runs={'': '', 'second': ''})
 
 NODES = ('storage-1', 'storage-2', 'storage-3')
 REQUESTS = 8

@@ -10,7 +10,7 @@ import suite
 from cluster import wait_until
 from drill import Drill
 
-suite.declare('full', runs={'one': '', 'all': '', 'swapped': ''})
+suite.declare('heavy', runs={'one': '', 'all': '', 'swapped': ''})
 
 SERVERS = 'm1', 'm2', 'm3'
 SECTION = 'operating.md', 'Change an address'

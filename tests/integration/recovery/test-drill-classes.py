@@ -16,7 +16,7 @@ from cluster import skip_part, wait_until
 from drill import Drill, drop_log
 from released import FOURTH, released_build
 
-suite.declare('full')
+suite.declare('heavy')
 
 HOSTS = 'm1', 'm2', 'm3'
 LEAP = 1 << 20

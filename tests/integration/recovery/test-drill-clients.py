@@ -12,7 +12,7 @@ import suite
 from cluster import program, wait_until
 from drill import MOUNT, Drill, python
 
-suite.declare('full', runs={'replaced': '', 'repair': ''})
+suite.declare('heavy', runs={'replaced': '', 'repair': ''})
 
 KNOWN = '/var/lib/tercet/known-servers'
 GET = '''

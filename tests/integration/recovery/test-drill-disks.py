@@ -12,7 +12,7 @@ import suite
 from cluster import wait_until
 from drill import Drill
 
-suite.declare('full', runs={'replace': '', 'corrupt': '', 'power': '', 'lost-key': ''})
+suite.declare('heavy', runs={'replace': '', 'corrupt': '', 'power': '', 'lost-key': ''})
 
 SERVERS = 'm1', 'm2', 'm3'
 

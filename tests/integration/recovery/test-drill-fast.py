@@ -13,7 +13,7 @@ import suite
 from cluster import wait_until
 from drill import MOUNT, Drill
 
-suite.declare('full', runs={'guide': '', 'hosts': ''})
+suite.declare('heavy', runs={'guide': '', 'hosts': ''})
 
 PAGE, SETUP, FAILURE = 'tuning.md', 'An SSD in front of spinning disks', 'If one of the two devices fails'
 CONF = '/etc/tercet/tercet.conf'

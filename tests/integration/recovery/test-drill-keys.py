@@ -7,7 +7,7 @@ import suite
 from cluster import write
 from drill import MOUNT, Drill
 
-suite.declare('full')
+suite.declare('heavy')
 
 SECTION = 'security.md', 'Rotate the cluster key'
 SERVERS = 'm1', 'm2', 'm3'

@@ -14,7 +14,7 @@ import suite
 from cluster import sh, wait_until
 from drill import MOUNT, Drill, python
 
-suite.declare('full', runs={'lost': '', 'rolled-back': ''})
+suite.declare('heavy', runs={'lost': '', 'rolled-back': ''})
 
 PAGE = 'recover-metadata.md'
 SERVERS = ('m1', 'm2', 'm3')

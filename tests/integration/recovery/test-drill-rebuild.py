@@ -19,7 +19,7 @@ import suite
 from cluster import read, wait_until, write
 from drill import MOUNT, Drill, drop_log
 
-suite.declare('full', runs={'moved': '', 'missing': '', 'single': '', 'running': ''})
+suite.declare('heavy', runs={'moved': '', 'missing': '', 'single': '', 'running': ''})
 
 PAGE = 'recover-metadata.md'
 REBUILD = 'Rebuild from the data disks'

@@ -14,7 +14,7 @@ import suite
 from cluster import read, wait_until, write
 from drill import MOUNT, Drill, drop_log, guide_blocks
 
-suite.declare('full', runs={'recover': '', 'load': ''})
+suite.declare('heavy', runs={'recover': '', 'load': ''})
 
 PAGE = 'recover-metadata.md'
 

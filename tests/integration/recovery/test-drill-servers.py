@@ -10,7 +10,7 @@ import suite
 from cluster import wait_until
 from drill import Drill, address_of
 
-suite.declare('full', runs={'another-address': '', 'same-address': '', 'surviving-disk': '', 'five': '', 'retire': ''})
+suite.declare('heavy', runs={'another-address': '', 'same-address': '', 'surviving-disk': '', 'five': '', 'retire': ''})
 
 SECTION = 'operating.md', 'Replace a failed server'
 RESTORED = 'Redundancy is restored'

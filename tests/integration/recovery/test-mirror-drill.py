@@ -13,7 +13,7 @@ from cluster import read, sh, skip_part, wait_until, write
 from drill import GUIDE, MOUNT, Drill
 from mirrors import need_xattrs, ssh_setup
 
-suite.declare('full')
+suite.declare('heavy')
 
 PAGE = 'off-site-copies.md'
 HOME = MOUNT + '/home'

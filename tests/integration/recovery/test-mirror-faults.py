@@ -21,7 +21,7 @@ from bank import Bank, balances
 from cluster import BUILD, program, read, sh, skip_part, wait_until, write, write_tree
 from mirrors import MIB, Changes, MirrorCluster, differences, judge, put
 
-suite.declare('full ram long')
+suite.declare('heavy ram long')
 
 EXT4_IOC_SHUTDOWN, NO_LOG_FLUSH = 0x8004587d, 2
 # The receiver is killed when it is about to make the Nth of these calls, if the file "fault" says so.

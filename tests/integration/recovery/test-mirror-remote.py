@@ -15,7 +15,7 @@ import suite
 from cluster import Cluster, program, read, sh, wait_until, write, write_tree
 from mirrors import MIB, MirrorCluster, Sshd, judge, put
 
-suite.declare('full ram')
+suite.declare('heavy ram')
 
 
 @suite.step

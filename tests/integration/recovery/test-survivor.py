@@ -12,7 +12,7 @@ import suite
 from cluster import read, wait_until, write
 from drill import MOUNT, Drill
 
-suite.declare('full', runs={'servers': '', 'disks': '', 'five': ''})
+suite.declare('heavy', runs={'servers': '', 'disks': '', 'five': ''})
 
 PAGE = 'recover-majority.md'
 RECOVER = 'Recover from the loss of a majority'

@@ -15,7 +15,7 @@ from cluster import BUILD, Cluster, fails_with, make_tree, need_fuse, need_root,
 from manual import sections
 from s3 import Client, Key, S3Gateway, make_key, users_file
 
-suite.declare('full ram')
+suite.declare('heavy ram')
 
 PAGE = sections('docs/guide/locked-backups.md')
 

@@ -9,7 +9,7 @@ from cluster import Cluster, skip
 from s3 import Client, Signer, cors_rule, set_cors
 from webdriver import Browser, installed
 
-suite.declare('full ram')
+suite.declare('heavy ram')
 
 PART = 5 << 20
 IMAGE = b'<svg xmlns="http://www.w3.org/2000/svg" width="40" height="30"/>'

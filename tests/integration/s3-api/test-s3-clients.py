@@ -14,7 +14,7 @@ import suite
 from cluster import Cluster, need_fuse, same_tree, sh, skip, wait_until
 from s3 import Client, S3Gateway, make_key
 
-suite.declare('full ram', runs={'faults': '', 'transfers': ''})
+suite.declare('heavy ram', runs={'faults': '', 'transfers': ''})
 
 MIB = 1 << 20
 PACKAGES = {'aws': 'awscli', 'rclone': 'rclone', 'restic': 'restic', 's3cmd': 's3cmd'}

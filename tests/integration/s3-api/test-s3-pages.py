@@ -8,7 +8,7 @@ from cluster import Cluster, skip, wait_until
 from s3 import Client, S3Gateway, make_key
 from webdriver import Browser, installed
 
-suite.declare('full ram')
+suite.declare('heavy ram')
 
 PAGE = '''<!doctype html><title>inert</title><style>h1 {color: rgb(1, 2, 3)}</style>
 <link rel=stylesheet href="%(own)s"><link rel=stylesheet href="%(other)s/style.css">

@@ -10,7 +10,7 @@ from cluster import Cluster, Mount, fails_with, need_fuse, wait_until, write
 from released import FOURTH, need_release, with_programs_of
 from s3 import Client, S3Gateway, make_key
 
-suite.declare('ram', runs={'restore': '', 'fourth': 'full'})
+suite.declare('ram', runs={'restore': '', 'fourth': 'heavy'})
 
 LONGEST = '/bucket/' + '/'.join(['x' * 204] * 5)
 

@@ -12,7 +12,7 @@ import suite
 from cluster import Cluster, Writer, need_fuse, read, wait_until, write
 from keys import add, key_file, listed, no_mount, refused
 
-suite.declare('full ram')
+suite.declare('heavy ram')
 
 WRONG = 'another cluster, or the cluster\'s secret was replaced'
 

@@ -9,7 +9,7 @@ import suite
 from cluster import SKIP, Cluster, free_ports, need_fuse, read, sh, wait_until
 from gateway import MIB, Gateway
 
-suite.declare('full')
+suite.declare('heavy')
 
 UNITS = os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../packaging/systemd')
 # Settings that block calls whatever SystemCallFilter= allows; see systemd.exec(5).

@@ -8,7 +8,7 @@ import sys
 import suite
 from cluster import need_fuse
 
-suite.declare('full ram')
+suite.declare('heavy ram')
 
 SCRIPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', '..', 'bench', 'capacity.py')
 

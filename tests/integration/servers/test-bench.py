@@ -22,7 +22,7 @@ sys.path.append(BENCH)
 from round_trips import awaited_requests, critical_path  # noqa: E402
 from sharing_cases import CASES, CLIENTS, Case, WrongResult  # noqa: E402
 
-suite.declare('full')
+suite.declare('heavy')
 
 MIB = 8
 

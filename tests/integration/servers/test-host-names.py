@@ -9,7 +9,7 @@ import os, subprocess, sys
 import suite
 from cluster import BUILD, Cluster, Writer, need_fuse, skip, wait_until
 
-suite.declare('full')
+suite.declare('heavy')
 
 PRELOAD = os.path.join(BUILD, 'tests', 'integration', 'libhosts.so')
 NAMES = ('meta-1', 'meta-2', 'meta-3', 'storage-1', 'storage-2', 'storage-3')

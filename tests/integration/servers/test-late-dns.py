@@ -9,7 +9,7 @@ import os, re, subprocess, sys, time
 import suite
 from cluster import BUILD, Cluster, Writer, need_fuse, program, sh, skip, wait_until
 
-suite.declare('full')
+suite.declare('heavy')
 
 PRELOAD = os.path.join(BUILD, 'tests', 'integration', 'libhosts.so')
 

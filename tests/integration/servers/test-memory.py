@@ -15,7 +15,7 @@ import os, subprocess, sys
 import suite
 from cluster import Cluster, need_fuse, read, write
 
-suite.declare('ram', runs={'': 'abridged', 'phases': 'full long', 'leases': 'full long', 'bursts': 'full long'})
+suite.declare('ram', runs={'': '', 'phases': 'heavy long', 'leases': 'heavy long', 'bursts': 'heavy long'})
 
 BENCHMARK = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', '..', 'tools', 'bench-memory')
 WORKLOADS = {

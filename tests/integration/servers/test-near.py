@@ -5,7 +5,7 @@ import suite
 from cluster import traffic, wait_until
 from drill import MOUNT, Drill
 
-suite.declare('full')
+suite.declare('heavy')
 
 SIZE = 8 << 20
 LITTLE = SIZE // 20  # block versions, heartbeats and the Raft log

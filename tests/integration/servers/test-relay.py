@@ -19,7 +19,7 @@ from cluster import BUILD, Cluster, Mount, need_fuse, need_root, program, traffi
 from network import Network  # noqa: E402
 from released import FIRST, SECOND, need_release, with_programs_of  # noqa: E402
 
-suite.declare(runs={'routes': '', 'limits': 'full', 'first': 'full', 'second': 'full'})
+suite.declare(runs={'routes': '', 'limits': 'heavy', 'first': 'heavy', 'second': 'heavy'})
 
 MIB = 1 << 20
 DATA = random.Random(1).randbytes(12 * MIB)

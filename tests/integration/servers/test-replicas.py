@@ -22,7 +22,7 @@ from cluster import BUILD, Cluster, Mount, need_fuse, read_tree, wait_until, wri
 from drill import MOUNT, Drill, drop_log
 from released import THIRD, format_with, need_release, with_programs_of
 
-suite.declare('ram', runs={'': '', 'corrupt': '', 'hosts': 'full', 'narrowed': 'full', 'third': 'full'})
+suite.declare('ram', runs={'': '', 'corrupt': '', 'hosts': 'heavy', 'narrowed': 'heavy', 'third': 'heavy'})
 
 SINGLE = 'n=1\nw=1\nr=1\npg_count=%d'
 FILES = {'file%d' % i: str(i) * 3000 * i for i in range(20)}

@@ -9,7 +9,7 @@ import json, os, re, socket, subprocess, sys
 import suite
 from cluster import Cluster, free_ports, need_fuse, program, wait_until
 
-suite.declare('full')
+suite.declare('heavy')
 
 MIB = 1 << 20
 

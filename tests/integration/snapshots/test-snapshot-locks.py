@@ -17,7 +17,7 @@ from gateway import Gateway
 from mirrors import MirrorCluster
 from released import FOURTH, released_build, with_programs_of
 
-suite.declare('ram', runs={'': '', 'fourth': 'full'})
+suite.declare('ram', runs={'': '', 'fourth': 'heavy'})
 
 USER = 1234
 

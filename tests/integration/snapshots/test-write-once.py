@@ -21,7 +21,7 @@ from cluster import Cluster, Mount, fails_with, need_fuse, need_root, program, r
 from file_changes import CHANGES, THROUGH_A_DESCRIPTOR
 from keys import key_file
 
-suite.declare('ram', runs={'': '', 'fourth': 'full'})
+suite.declare('ram', runs={'': '', 'fourth': 'heavy'})
 
 YEAR = 365 * 86400
 CONTENT = 'the backup\n' * 1000

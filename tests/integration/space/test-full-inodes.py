@@ -9,7 +9,7 @@ import errno, os, random, resource, subprocess, sys
 import suite
 from cluster import Cluster, need_fuse, need_root, skip, wait_until
 
-suite.declare('full')
+suite.declare('heavy')
 
 MIB = 1 << 20
 

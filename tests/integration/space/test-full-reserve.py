@@ -14,7 +14,7 @@ import suite
 import small_disks
 from cluster import Cluster, need_fuse, need_root, read, sh, wait_until, write
 
-suite.declare('full', runs={'ext4': '', 'xfs': '', 'btrfs': ''})
+suite.declare('heavy', runs={'ext4': '', 'xfs': '', 'btrfs': ''})
 
 PIECES = 16
 

@@ -18,7 +18,7 @@ import suite
 import small_disks
 from cluster import Cluster, need_fuse, need_root, sh, wait_until
 
-suite.declare('full', runs={'': '', 'ext4 bytes': '', 'xfs bytes': '', 'btrfs bytes': ''})
+suite.declare('heavy', runs={'': '', 'ext4 bytes': '', 'xfs bytes': '', 'btrfs bytes': ''})
 
 MIB = 1 << 20
 NODES = ['storage-1', 'storage-2', 'storage-3']

@@ -12,7 +12,7 @@ import suite
 import small_disks
 from cluster import Cluster, make_tree, need_fuse, need_root, same_tree, sh, wait_until
 
-suite.declare('full', runs={'': '', 'ext4': ''})
+suite.declare('heavy', runs={'': '', 'ext4': ''})
 
 MIB = 1 << 20
 

@@ -14,7 +14,7 @@ import suite
 from cluster import is_ongoing, read, sh, skip, wait_until, write
 from drill import MOUNT, Drill, python
 
-suite.declare('full long')
+suite.declare('heavy long')
 
 PAGE = 'capacity.md'
 MIB = 1 << 20
