@@ -32,7 +32,8 @@ def parse_arguments() -> argparse.Namespace:
     other.add_argument('--check', action='store_true', help='check the version numbers and the address, and print them')
     other.add_argument('--new-key', metavar='FILE', help='create a signing key')
     other.add_argument('--set-repository', metavar='OWNER/NAME', help='set the GitHub repository, and write its address into the README')
-    other.add_argument('--publish', action='store_true', help='tag this commit and push the tag, so that GitHub builds and publishes it')
+    other.add_argument('--publish', action='store_true', help='if tools/test --full has passed on this commit, tag it and push the tag, '
+                       'so that GitHub builds and publishes it')
     args = parser.parse_args()
     given = {name for name, value in vars(args).items() if value not in (None, False)}
     if len(given) > 1 and given - {'output', 'debian', 'arch', 'key'}:
@@ -103,6 +104,14 @@ def build(args: argparse.Namespace, version: str, repository: str | None) -> Non
     print(f'Tercet {version}{"" if checkout.tags() else " (development build)"} is in {output}. tools/test-release tests it.')
 
 
+def require_full_tier() -> None:
+    done = subprocess.run([sys.executable, '-B', SOURCE / 'tests/tiers/record.py', git('rev-parse', 'HEAD^{tree}')],
+                          stdout=subprocess.PIPE, encoding='utf-8')
+    if done.returncode:
+        raise Failure(f'only a tree on which all tests have passed is published; run tools/test --full. {done.stdout.strip()}')
+    print(done.stdout, end='')
+
+
 def publish(version: str, repository: str | None) -> None:
     commit, tag = checkout.clean_commit(), 'v' + version
     if not repository:
@@ -111,6 +120,7 @@ def publish(version: str, repository: str | None) -> None:
     remotes = [name for name in git('remote').split() if re.fullmatch(url, git('config', f'remote.{name}.url'), re.I)]
     if not remotes:
         raise Failure(f'no git remote refers to {repository} on GitHub; add one with git remote add')
+    require_full_tier()
     if git('ls-remote', '--tags', remotes[0], 'refs/tags/' + tag):
         raise Failure(f'{repository} has the tag {tag} already; raise the version, or rerun its workflow if that failed')
     created = not git('tag', '--list', tag)

@@ -38,11 +38,12 @@ def refused(command, reason, status=1):
 
 
 def make_checkout(work):
-    os.environ.update(HOME=work, XDG_DATA_HOME=work, GNUPGHOME=work, GIT_CONFIG_GLOBAL=work + '/gitconfig', LC_ALL='C.UTF-8')
+    os.environ.update(HOME=work, XDG_DATA_HOME=work, GNUPGHOME=work, GIT_CONFIG_GLOBAL=work + '/gitconfig', LC_ALL='C.UTF-8',
+                      TERCET_CACHE=work + '/cache')
     os.mkdir(work + '/a clone')
     os.chdir(work + '/a clone')
     subprocess.run(['cp', '-r', '--parents', '-t', os.getcwd(), 'meson.build', 'README.md', 'CHANGELOG.md', '.gitignore', 'debian',
-                    'docs/man', 'packaging', 'tools'], cwd=SOURCE, check=True)
+                    'docs/man', 'packaging', 'tools', 'tests/tiers', 'tests/pass_cache.py'], cwd=SOURCE, check=True)
     for name, text in STAND_INS.items():
         Path(name).write_text('#!/bin/bash -e\n' + text + '\n')
         Path(name).chmod(0o755)
@@ -76,6 +77,23 @@ def refusals():
     sh('git checkout .')
 
 
+def record(revision, **verdicts):
+    """Writes the record of a full tier that consists of the tests "a" and "b"."""
+    path = Path('../cache/trees', sh('git rev-parse %s^{tree}' % revision).strip())
+    path.parent.mkdir(parents=True, exist_ok=True)
+    entries = [{'expected': ['a', 'b']}, *({'test': test, 'verdict': verdict} for test, verdict in verdicts.items())]
+    path.write_text('\n'.join(map(json.dumps, entries)))
+
+
+def untested_trees():
+    record('HEAD~', a='passed', b='passed')
+    refused('tools/release --publish', 'has not been started on this tree')
+    for verdicts in {}, {'b': 'failed'}, {'b': 'skipped'}:
+        record('HEAD', a='passed', **verdicts)
+        refused('tools/release --publish', '1 of 2 tests have not passed on this tree, such as b')
+    assert sh('git tag') == ''
+
+
 def publishing(version):
     """git redirects the GitHub address to a directory."""
     sh('tools/release --set-repository=Example/Tercet; git commit -qam address')
@@ -84,6 +102,8 @@ def publishing(version):
     refused('tools/release --publish', 'no git remote')
     sh('git config url.../remote/.insteadOf git@github.com:; git remote add up git@github.com:Example/Tercet.git')
     sh('git init -q --bare ../remote/Example/Tercet.git; ln -s /bin/false .git/hooks/pre-push')
+    untested_trees()
+    record('HEAD', a='passed', b='passed')
     refused('tools/release --publish', 'git failed')
     assert sh('rm .git/hooks/pre-push; git tag') == ''
     refused('git tag v%s HEAD~; tools/release --publish' % version, 'another commit')
