@@ -14,6 +14,8 @@ defaults:
 jobs:
   test:
     uses: ./.github/workflows/test.yml
+    with:
+      full: true
 
   build:
     runs-on: ubuntu-24.04

@@ -6,6 +6,11 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
+    inputs:
+      full:
+        description: Run the full tier instead of .ci/run.
+        type: boolean
+        default: false
 permissions:
   contents: read
 jobs:
@@ -15,10 +20,12 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - {debian: 12, command: .ci/run}
-          - {debian: 13, command: tools/test}
+          - debian: 12
+            command: ${{ inputs.full && 'TERCET_RERUN=1 tools/test --full' || '.ci/run' }}
+          - debian: 13
+            command: tools/test
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: ${{ inputs.full && 300 || 90 }}
     container:
       image: debian:${{ matrix.debian }}
       # The tests need FUSE, loop devices, namespaces, and a /tmp that is not an overlay.
