@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The build directories of tools/test, and the tests that Meson defines in them."""
+import contextlib
 import json
 import os
 import shutil
@@ -65,6 +66,20 @@ VARIANTS = {
     # The search for seeds that notice a missing rule would take three times as long with AddressSanitizer.
     'rules': Variant('build-rules', ['-Dtest_rules=true', '-Doptimization=1', '-Dc_args='], {}, {}, 4),
 }
+
+
+def discard_stale_outputs(directory: str, change_times: dict[str, int]) -> None:
+    """ninja overlooks a source that was replaced by an older file, or edited during a build. ccache makes a new build cheap."""
+    seen, log = Path(directory, 'source-times.json'), Path(directory, '.ninja_log')
+    if log.exists():
+        before, built = {}, log.stat().st_mtime_ns
+        with contextlib.suppress(OSError, ValueError):
+            before = json.loads(seen.read_text(encoding='utf-8'))
+        changed = [name for name, time in change_times.items() if before.get(name) != time and not name.endswith('.md')]
+        if any(os.lstat(name).st_mtime_ns <= built for name in changed if os.path.lexists(name)):
+            if subprocess.run(['ninja', '-C', directory, '-t', 'clean'], stdout=subprocess.DEVNULL).returncode:
+                raise Invalid(f'cannot clean {directory}; delete it')
+    seen.write_text(json.dumps(change_times), encoding='utf-8')
 
 
 def configure(name: str) -> None:

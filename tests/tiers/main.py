@@ -177,6 +177,7 @@ def main() -> int:
     for variant in builds.VARIANTS if args.mode in ('full', 'declare') else ['optimized']:
         print(f'Configuring {builds.VARIANTS[variant].directory}...', file=sys.stderr, flush=True)
         builds.configure(variant)
+        builds.discard_stale_outputs(builds.VARIANTS[variant].directory, recorder.times)
         known += builds.tests_of(variant)
     if for_meson:
         return run_with_meson(cores)

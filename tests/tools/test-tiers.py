@@ -15,7 +15,8 @@ SOURCE = Path(__file__).resolve().parents[2]
 FILES = {
     '.gitignore': '/build*/\n',
     'meson_options.txt': "option('test_rules', type: 'boolean', value: false)\n",
-    'src/meson.build': "custom_target(output: 'product', command: ['touch', '@OUTPUT@'], build_by_default: true)\n",
+    'src/meson.build': "custom_target(input: 'source', output: 'product', command: ['cp', '@INPUT@', '@OUTPUT@'], build_by_default: true)",
+    'src/source': 'first',
     'tests/integration/meson_tests.py': '',
     'tests/integration/released.py': "RELEASES = {'old': 'old'}\ndef released_build(name): open('../ran', 'a').write(name + '\\n')\n",
     'tests/tiers/counter': '0\n',
@@ -112,6 +113,12 @@ def failures():
     sh('git checkout -q .')
 
 
+def older_source():
+    sh('echo second >../backup; touch -d yesterday ../backup; tools/test; mv ../backup src/source; tools/test')
+    assert Path('build-test/src/product').read_text() == 'second\n'
+    sh('git checkout -q .')
+
+
 def records():
     everything = 'plain,plain,coded,core,drill zero,drill one,old'
     shutil.rmtree('../cache')
@@ -193,7 +200,7 @@ def main():
     sys.dont_write_bytecode = True
     with tempfile.TemporaryDirectory() as work:
         make_project(work)
-        for case in tiers, failures, records, budgets, declaring, scheduling:
+        for case in tiers, failures, older_source, records, budgets, declaring, scheduling:
             case()
             print('ok:', case.__name__, flush=True)
 
