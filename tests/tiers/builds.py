@@ -82,11 +82,11 @@ def discard_stale_outputs(directory: str, change_times: dict[str, int]) -> None:
     seen.write_text(json.dumps(change_times), encoding='utf-8')
 
 
-def configure(name: str) -> None:
+def configure(name: str, strict: bool) -> None:
     """Configures an existing directory again, so that it gets the options and finds new scripts."""
     variant = VARIANTS[name]
     # Line numbers suffice for reports, and build faster than full debug information.
-    options = [f'-Dwerror={"true" if os.environ.get("CI") == "true" else "false"}', '-Ddebug=false', '-Dc_args=-g1', *variant.options]
+    options = [f'-Dwerror={str(strict).lower()}', '-Ddebug=false', '-Dc_args=-g1', *variant.options]
     exists = os.path.exists(variant.directory + '/build.ninja')
     if not exists:
         shutil.rmtree(variant.directory, ignore_errors=True)

@@ -176,7 +176,7 @@ def main() -> int:
     known: list[Test] = []
     for variant in builds.VARIANTS if args.mode in ('full', 'declare') else ['optimized']:
         print(f'Configuring {builds.VARIANTS[variant].directory}...', file=sys.stderr, flush=True)
-        builds.configure(variant)
+        builds.configure(variant, strict=CI or args.mode != 'quick')
         builds.discard_stale_outputs(builds.VARIANTS[variant].directory, recorder.times)
         known += builds.tests_of(variant)
     if for_meson:

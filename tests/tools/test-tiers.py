@@ -128,7 +128,8 @@ def records():
     assert 'tests remain' in run('tools/test --full --minutes=0.0001', '', (0, 0, 0), 75)
     run('tools/test --full --piece', everything, (4, 1, 1), 1, core='exit 1', coded='echo 1..0')
     sh('git add README; git commit -qm "The record of the uncommitted file stays valid."')
-    assert not is_complete()
+    assert not is_complete() and all('-Dwerror=true' in sh(f'grep "^Build Options" {name}/meson-logs/meson-log.txt')
+                                     for name in ('build-test', 'build-asan', 'build-tsan', 'build-rules'))
     assert 'passed only when they were repeated: core' in run('tools/test --full --piece', 'core,coded', (6, 0, 0))
     assert is_complete() and sh('git status --porcelain') == ''
     run('tools/test core', 'core', (0, 1, 0), 1, core='exit 1')
