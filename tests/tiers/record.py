@@ -106,7 +106,7 @@ class Recorder:
         self.pending: list[dict[str, Any]] = []
         self.checked = time.monotonic()
         tree = working_tree()
-        settings = sorted(name for name, value in os.environ.items() if value and SETTINGS.match(name))
+        settings = sorted(filter(SETTINGS.match, os.environ))
         self.obstacle = 'this is not a git clone' if not tree else f'{settings[0]} is set' if settings else ''
         self.record = Record(tree or 'none')
 

@@ -124,7 +124,7 @@ def records():
     shutil.rmtree('../cache')
     assert 'README changed during the run' in run('tools/test --full', everything, (6, 0, 0), plain='touch ../README', **{
         name: 'until [ -e ../README ]; do sleep 0.1; done; echo 1..1; echo ok 1' for name in ('coded', 'core', 'drill zero', 'drill one')})
-    assert 'TC_CASE is set' in run('TC_CASE=one tools/test --full --piece', '', (0, 1, 0), 1)
+    assert 'TC_CASE is set' in run('TC_CASE= tools/test --full --piece', '', (0, 1, 0), 1)
     assert 'tests remain' in run('tools/test --full --minutes=0.0001', '', (0, 0, 0), 75)
     run('tools/test --full --piece', everything, (4, 1, 1), 1, core='exit 1', coded='echo 1..0')
     sh('git add README; git commit -qm "The record of the uncommitted file stays valid."')
