@@ -21,7 +21,7 @@ jobs:
       matrix:
         include:
           - debian: 12
-            command: ${{ inputs.full && 'TERCET_RERUN=1 tools/test --full' || '.ci/run' }}
+            command: ${{ inputs.full && 'TERCET_RERUN=1 tools/test --full && python3 -B tests/tiers/record.py' || '.ci/run' }}
           - debian: 13
             command: tools/test
     runs-on: ubuntu-24.04

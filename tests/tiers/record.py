@@ -144,7 +144,7 @@ def delete_unused() -> None:
                 path.unlink()
 
 
-if __name__ == '__main__':  # record.py TREE succeeds only if the tree's record is complete.
-    record = Record(sys.argv[1])
+if __name__ == '__main__':  # record.py [TREE] succeeds only if the record of that tree, or of the working tree, is complete.
+    record = Record(sys.argv[1] if sys.argv[1:] else working_tree() or 'none')
     print(record.describe())
     sys.exit(not record.is_complete())

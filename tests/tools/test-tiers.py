@@ -131,7 +131,7 @@ def records():
     assert not is_complete() and all('-Dwerror=true' in sh(f'grep "^Build Options" {name}/meson-logs/meson-log.txt')
                                      for name in ('build-test', 'build-asan', 'build-tsan', 'build-rules'))
     assert 'passed only when they were repeated: core' in run('tools/test --full --piece', 'core,coded', (6, 0, 0))
-    assert is_complete() and sh('git status --porcelain') == ''
+    assert is_complete() and 'All 6 tests' in sh('python3 -B tests/tiers/record.py') and sh('git status --porcelain') == ''
     run('tools/test core', 'core', (0, 1, 0), 1, core='exit 1')
     assert not is_complete()
 
