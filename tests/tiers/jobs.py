@@ -116,7 +116,8 @@ class Scheduler:
         waiting = sorted(jobs, key=lambda job: job.alone)
         self.logs.mkdir(exist_ok=True)
         for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
-            signal.signal(number, self.interrupt)
+            if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+                signal.signal(number, self.interrupt)
         try:
             while True:
                 for job in list(waiting):

@@ -96,6 +96,7 @@ def tiers():
     run('echo 9 >tests/tiers/counter; .ci/run', 'plain,coded,core,drill one,old', (4, 0, 0))
     run('git checkout -q .; tools/test stripes --no-suite slice-1', 'coded,drill zero', (2, 0, 0))
     run('tools/test core --repeat 2', 'core,core', (2, 0, 0))
+    run('nohup bash -c \'echo $$ >../pid; exec tools/test core\'', 'core', (1, 0, 0), core='kill -HUP "$(cat ../../pid)"; sleep 1')
     assert 'no test or subject' in run('tools/test core typo', '', (0, 1, 0), 1)
     for arguments in '--ci --full', '--ci core', '--piece', '--full --minutes=0', '--full --piece core', '--full --typo':
         sh('tools/test ' + arguments, 2)
