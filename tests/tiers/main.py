@@ -28,6 +28,12 @@ LOGS = Path(BUILD, 'test-logs')
 PIECE_MINUTES = 25
 UNFINISHED, INTERRUPTED = 75, 130  # exit statuses
 LOG_LINES = 100
+MESON_OPTIONS_WITH_VALUES = ['--gdb-path', '--logbase', '--maxfail', '--num-processes', '--repeat', '--setup', '--test-args',
+                             '--timeout-multiplier', '--wrapper']
+
+
+def without_project(name: str) -> str:
+    return name.rpartition(':')[2]
 
 
 def parse_arguments() -> tuple[argparse.Namespace, list[str]]:
@@ -40,10 +46,15 @@ def parse_arguments() -> tuple[argparse.Namespace, list[str]]:
     parser.add_argument('--minutes', type=float)
     parser.add_argument('--piece', dest='minutes', action='store_const', const=PIECE_MINUTES)
     parser.add_argument('--list', action='store_true')
-    parser.add_argument('--suite', action='append', default=[])
-    parser.add_argument('--no-suite', action='append', default=[])
-    parser.add_argument('names', nargs='*')
+    parser.add_argument('--suite', action='append', default=[], type=without_project)
+    parser.add_argument('--no-suite', action='append', default=[], type=without_project)
+    parser.add_argument('names', nargs='*', type=without_project)
+    for option in MESON_OPTIONS_WITH_VALUES:
+        parser.add_argument(option, *['-t'] * (option == '--timeout-multiplier'), dest='for_meson', action='append', default=[],
+                            type=(option + '={}').format)
     args, others = parser.parse_known_intermixed_args()
+    args.names += [without_project(word) for word in others if not word.startswith('-')]  # those after an unknown option
+    others = [word for word in others if word.startswith('-')] + args.for_meson
     args.selects = bool(args.names or args.suite or args.no_suite)
     if args.minutes is not None and (args.mode != 'full' or args.selects or others or os.environ.get('TERCET_RERUN')):
         parser.error('a piece continues the whole of --full, so it takes neither other arguments nor TERCET_RERUN')
@@ -120,21 +131,22 @@ class Run:
         return {result['name']: result for result, kind, _ in self.judged if kind == 'passed'}
 
 
-def run_with_meson(cores: int) -> int:
-    """Options such as --gdb and --repeat belong to meson test, which then gets all arguments."""
-    log = Path(BUILD, 'meson-logs/selected.json')
-    status = subprocess.run(['ninja', '-C', BUILD, '-j', str(cores)]).returncode
-    logs = log.parent.glob('selected*.json')  # Meson appends the name of a wrapper.
-    for old in logs:
+def run_with_meson(tests: list[Test], options: list[str], cores: int, recorder: record.Recorder) -> int:
+    """Options such as --gdb and --repeat belong to meson test. They can change what a test checks, so only failures are recorded."""
+    logs = Path(BUILD, 'meson-logs')
+    for old in logs.glob('selected*.json'):  # Meson appends the name of a wrapper.
         old.unlink()
-    status = status or subprocess.run(['meson', 'test', '-C', BUILD, '--no-rebuild', '--print-errorlogs', '--logbase', log.stem,
-                                       '--num-processes', str(cores), '--timeout-multiplier', '4',
-                                       *(word for word in sys.argv[1:] if word != '--quick')],
-                                      env={**os.environ, 'CK_TIMEOUT_MULTIPLIER': '4'}).returncode
-    results = [json.loads(line) for path in log.parent.glob('selected*.json') for line in path.read_text(encoding='utf-8').splitlines()]
+    status = subprocess.run(['ninja', '-C', BUILD, '-j', str(cores)]).returncode or subprocess.run(
+        ['meson', 'test', '-C', BUILD, '--no-rebuild', '--print-errorlogs', '--logbase', 'selected', '--num-processes', str(cores),
+         '--timeout-multiplier', '4', *options, *(test.name for test in tests)],
+        env={**os.environ, 'CK_TIMEOUT_MULTIPLIER': '4'}).returncode
+    results = [json.loads(line) for path in logs.glob('selected*.json') for line in path.read_text(encoding='utf-8').splitlines()]
     judged = [(result, *summary.verdict(result, CI)) for result in results]
-    if (status or not judged) and all(kind != 'failed' for _, kind, _ in judged):
+    failed = [result['name'].rpartition(' / ')[2] for result, kind, _ in judged if kind == 'failed']
+    if (status or not judged) and not failed:
         raise Invalid(f'the build or meson test ended with status {status}' if status else 'no test was run')
+    for name in failed:
+        recorder.add({'test': name, 'verdict': 'failed'})
     return not summary.print_totals(judged)
 
 
@@ -179,8 +191,6 @@ def main() -> int:
         builds.configure(variant, strict=CI or args.mode != 'quick')
         builds.discard_stale_outputs(builds.VARIANTS[variant].directory, recorder.times)
         known += builds.tests_of(variant)
-    if for_meson:
-        return run_with_meson(cores)
     titles = collections.Counter(test.title for test in known)
     if twice := [title for title, count in titles.items() if count > 1]:
         raise Invalid('two tests are named ' + twice[0])
@@ -194,6 +204,8 @@ def main() -> int:
             raise Invalid('the speed of this machine is not known yet; run tools/test first')
     elif not tests:
         raise Invalid('no test was selected')
+    if for_meson:
+        return run_with_meson(tests, for_meson, cores, recorder)
 
     # A declared test that this build lacks must not vanish in silence.
     absent = [name for name, row in rows.items() if (whole or row.tier in tiers) and name not in titles and not name.startswith(table.STEP)]

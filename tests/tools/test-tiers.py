@@ -95,7 +95,8 @@ def tiers():
     run('.ci/run', 'plain,coded,core,drill zero', (4, 0, 0))
     run('echo 9 >tests/tiers/counter; .ci/run', 'plain,coded,core,drill one,old', (4, 0, 0))
     run('git checkout -q .; tools/test stripes --no-suite slice-1', 'coded,drill zero', (2, 0, 0))
-    run('tools/test core --repeat 2', 'core,core', (2, 0, 0))
+    run('tools/test --repeat 2 sample:core', 'core,core', (2, 0, 0))
+    run('tools/test stripes -v core -t 8 --no-suite slice-1', 'coded,core,drill zero', (3, 0, 0))
     run('nohup bash -c \'echo $$ >../pid; exec tools/test core\'', 'core', (1, 0, 0), core='kill -HUP "$(cat ../../pid)"; sleep 1')
     assert 'no test or subject' in run('tools/test core typo', '', (0, 1, 0), 1)
     for arguments in '--ci --full', '--ci core', '--piece', '--full --minutes=0', '--full --piece core', '--full --typo':
@@ -133,8 +134,11 @@ def records():
                                      for name in ('build-test', 'build-asan', 'build-tsan', 'build-rules'))
     assert 'passed only when they were repeated: core' in run('tools/test --full --piece', 'core,coded', (6, 0, 0))
     assert is_complete() and 'All 6 tests' in sh('python3 -B tests/tiers/record.py') and sh('git status --porcelain') == ''
-    run('tools/test core', 'core', (0, 1, 0), 1, core='exit 1')
-    assert not is_complete()
+    for options in '', '-v':
+        run('tools/test core ' + options, 'core', (0, 1, 0), 1, core='exit 1')
+        assert not is_complete()
+        run('tools/test core', 'core', (1, 0, 0))
+        assert is_complete()
 
 
 def scheduling():
