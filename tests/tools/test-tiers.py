@@ -93,7 +93,8 @@ def is_complete():
 def tiers():
     assert '[2/2] passed' in run('tools/test', 'plain,coded', (2, 0, 0))
     run('.ci/run', 'plain,coded,core,drill zero', (4, 0, 0))
-    run('echo 9 >tests/tiers/counter; .ci/run', 'plain,coded,core,drill one,old', (4, 0, 0))
+    slices = int(sh('cd tests/tiers; python3 -B -c "import table; print(len(table.SLICES))"'))
+    run(f'echo {slices + 1} >tests/tiers/counter; .ci/run', 'plain,coded,core,drill one,old', (4, 0, 0))
     run('git checkout -q .; tools/test stripes --no-suite slice-1', 'coded,drill zero', (2, 0, 0))
     run('tools/test --repeat 2 sample:core', 'core,core', (2, 0, 0))
     run('tools/test stripes -v core -t 8 --no-suite slice-1', 'coded,core,drill zero', (3, 0, 0))
