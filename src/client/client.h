@@ -136,6 +136,8 @@ uint64_t tc_client_root(const struct tc_client *c);
 /* The endpoints of up to @max metadata servers that the latest cluster map names; borrowed. Returns their number. */
 unsigned tc_client_members(const struct tc_client *c, const char **ret, unsigned max);
 const uint8_t *tc_client_cluster(const struct tc_client *c); /* its ID of 16 bytes; NULL: not known yet */
+/* Waits until that ID is known. It arrives with the first cluster map, which after a takeover can be later than the first request. */
+struct tc_call *tc_await_cluster(struct tc_client *c, tc_status_fn *fn, void *arg);
 uint32_t tc_client_limits(const struct tc_client *c); /* of its key: enum key_limits */
 /* ARMED: it fences itself if it loses a lock. CLOSED: it has done so or was evicted, and stays read-only (PROTOCOL 9.8). */
 enum tc_fence { TC_FENCE_NONE, TC_FENCE_ARMED, TC_FENCE_CLOSED };

@@ -59,14 +59,26 @@ static void snapdir(fuse_req_t req)
     fuse_reply_ioctl(req, 0, &answer, sizeof(answer));
 }
 
-static void cluster(fuse_req_t req)
+static void cluster_known(void *arg, int status)
 {
-    const uint8_t *id = tc_client_cluster(mount_of(req)->client);
+    struct fop *op = arg;
+    const uint8_t *id = tc_client_cluster(op->m->client);
     struct tercet_cluster answer = {0};
 
     for (size_t i = 0; id && i < 16; i++)
         (void)snprintf(answer.id + 2 * i, 3, "%02x", id[i]);
-    fuse_reply_ioctl(req, 0, &answer, sizeof(answer));
+    if (status < 0)
+        fuse_reply_err(op->req, tc_error_to_errno(status));
+    else
+        fuse_reply_ioctl(op->req, 0, &answer, sizeof(answer));
+    fop_end(op);
+}
+
+static void cluster(fuse_req_t req, fuse_ino_t ino)
+{
+    struct fop *op = fop_new(req, ino);
+
+    op->call = tc_await_cluster(op->m->client, cluster_known, op);
 }
 
 static void replace_synced(void *arg, int status)
@@ -456,7 +468,7 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg TC_
         confine_prove(req, ino);
         break;
     case TERCET_IOC_CLUSTER:
-        cluster(req);
+        cluster(req, ino);
         break;
     case TERCET_IOC_SNAPDIR:
         snapdir(req);

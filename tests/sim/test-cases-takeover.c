@@ -116,6 +116,37 @@ START_TEST(unsaved_data)
 }
 END_TEST
 
+static void cluster_is_known(void *arg, int status)
+{
+    struct scene *s = arg;
+
+    ck_assert_int_eq(status, 0);
+    s->ended = true;
+}
+
+/* A mirror and the commands compare this ID, and would take an empty map's zeros for another cluster. */
+START_TEST(cluster_id_before_the_first_map)
+{
+    struct scene s = {0};
+    uint8_t id[16];
+
+    begin(&s, 1);
+    scene_run(&s, 1000);
+    memcpy(id, tc_client_cluster(s.c->clients[0].tc), sizeof(id));
+    s.holds[0] = (struct hold){MSG_MAP_GET, WIRE_REPLY, s.c->clients[0].node, UINT64_MAX, 100};
+    another_process(&s);
+    scene_run(&s, 500);
+    ck_assert_ptr_null(tc_client_cluster(s.c->clients[0].tc));
+    s.ended = false;
+    (void)tc_await_cluster(s.c->clients[0].tc, cluster_is_known, &s);
+    scene_run(&s, 500);
+    ck_assert(!s.ended);
+    s.holds[0].times = 0;
+    ck_assert(scene_wait(&s, &s.ended, 10000));
+    ck_assert_mem_eq(tc_client_cluster(s.c->clients[0].tc), id, sizeof(id));
+}
+END_TEST
+
 /* It is killed again and again, while the data goes out. */
 START_TEST(killed_again)
 {
@@ -972,6 +1003,7 @@ int main(void)
                                   lock_under_way,
                                   unknown_lock_lease,
                                   unknown_x,
+                                  cluster_id_before_the_first_map,
                                   first_batch,
                                   fenced_and_unanswered,
                                   names_behind,

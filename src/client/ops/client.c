@@ -164,7 +164,25 @@ unsigned tc_client_members(const struct tc_client *c, const char **ret, unsigned
 
 const uint8_t *tc_client_cluster(const struct tc_client *c)
 {
-    return c->link.map ? c->link.map->cluster : NULL;
+    static const uint8_t none[16];
+
+    return c->link.map && memcmp(c->link.map->cluster, none, sizeof none) != 0 ? c->link.map->cluster : NULL;
+}
+
+static void await_cluster_tick(struct tc_call *call)
+{
+    if (tc_client_cluster(call->c) || !map_wait(&call->c->link, call, 0))
+        call_finish(call, 0);
+}
+
+static const struct call_kind await_cluster_kind = {.size = sizeof(struct tc_call), .tick = await_cluster_tick, .answer = status_answer};
+
+struct tc_call *tc_await_cluster(struct tc_client *c, tc_status_fn *fn, void *arg)
+{
+    struct tc_call *call = call_new(&c->calls, &await_cluster_kind, arg);
+
+    call->fn.status = fn;
+    return call_start(call);
 }
 
 uint64_t tc_client_root(const struct tc_client *c)

@@ -92,11 +92,10 @@ static void track(struct env_timer *timer)
     const char *members[KNOWN_SERVERS_MAX];
     unsigned n = *t->client && tc_client_is_heard(*t->client) ? tc_client_members(*t->client, members, KNOWN_SERVERS_MAX) : 0;
     struct server_set current = server_set_of(members, n);
+    const uint8_t *cluster = current.n > 0 ? tc_client_cluster(*t->client) : NULL;
     uint64_t now = env_now(t->env);
 
-    if (current.n > 0) {
-        const uint8_t *cluster = tc_client_cluster(*t->client);
-
+    if (cluster) {
         if (!server_set_equal(&current, &t->known.servers) || memcmp(cluster, t->known.cluster, sizeof t->known.cluster) != 0) {
             t->known.servers = current;
             memcpy(t->known.cluster, cluster, sizeof t->known.cluster);
