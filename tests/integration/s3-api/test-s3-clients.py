@@ -7,7 +7,7 @@
 
 Versions of one client send different things, so also run it with current versions in front of the PATH, and with mc and s5cmd.
 """
-import gzip, os, random, shutil, subprocess, sys, threading
+import gzip, os, random, shutil, subprocess, sys, threading, time
 from concurrent.futures import ThreadPoolExecutor
 
 import suite
@@ -109,6 +109,8 @@ def transfers(c, key, names):
        '-addext subjectAltName=IP:127.0.0.1 -days 2 2>&1' % c.dir)
     source, mount = os.path.join(c.dir, 'source'), c.mount().path
     fill(source, FILES)
+    for name in FILES:  # Listings have whole seconds, so a file that is uploaded in the second of its creation looks newer than its object.
+        os.utime(os.path.join(source, name), (time.time() - 60,) * 2)
     for options in ([], ['--tls-cert=%s/tls.pem' % c.dir, '--tls-key=%s/tls.key' % c.dir]):
         gateway = S3Gateway(c, *options).start_serving(key)
         for name in names:
