@@ -167,7 +167,7 @@ class Options(unittest.TestCase):
         self.assertRegex(lines[1], '^seed=2 ok')
 
     def test_replay_command_repeats_the_failure(self):
-        command = f'{FAILING} --swarm --strike=1 --faults=net --runs=2 --keep-going'
+        command = f'{FAILING} --behind --strike=1 --faults=net --runs=2 --keep-going'
         replays = re.findall(r'^replay: .*/(sim .*)', run(command).output, re.M)
         self.assertEqual([trace for replay in replays for trace in self.traces(replay)], self.traces(command))
 
