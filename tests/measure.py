@@ -26,9 +26,11 @@ def main() -> int:
     os.nice(niceness)
     with contextlib.suppress(OSError):
         os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+    child = None
+    # These are sent to our whole process group. With a handler, the command also does not inherit a signal that our caller ignores.
+    for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
+        signal.signal(number, lambda received, _: os.killpg(child.pid, received) if new_session and child else None)
     child = subprocess.Popen(command, start_new_session=new_session)
-    for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:  # These are sent to our whole process group.
-        signal.signal(number, lambda received, _: os.killpg(child.pid, received) if new_session else None)
     if niceness:
         with contextlib.suppress(OSError), open('/proc/%d/autogroup' % child.pid, 'w') as group:
             group.write(str(niceness))

@@ -150,8 +150,9 @@ def scheduling():
                              '1..1\nok 1\nBail out!': 'FAIL', '1..0 # SKIP': 'SKIP'}.items():
         assert jobs.outcome(jobs.Job('', [], {}, tap=True), 0, output) == expected, output
 
-    script = ('import sys, time\ntry:\n    open("../started", "w")\n    time.sleep(600)\n'
+    script = ('import sys, time\ntry:\n    open("../started", "w")\n    [time.sleep(0.1) for _ in range(6000)]\n'
               'except KeyboardInterrupt:\n    open("../cleaned", "w")')
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # as in a background job of a shell script
     for cause in 'timeout', 'deadline', 'signal':
         job = jobs.Job('slow', [sys.executable, '-c', script], dict(os.environ))
         scheduler, results, real_sleep = jobs.Scheduler(1, Path('../logs')), [], time.sleep
