@@ -159,6 +159,8 @@ START_TEST(a_replica_that_fails_to_answer_vouches_for_nothing)
 }
 END_TEST
 
+static bool asked_again;
+
 static int count_bad_fragments(struct fiber *f, void *arg)
 {
     static struct verify v;
@@ -172,6 +174,7 @@ static int count_bad_fragments(struct fiber *f, void *arg)
         ;
     ck_assert_uint_eq(v.c.storage.stripes.n, 1);
     *(uint64_t *)arg = v.c.storage.bad_fragments;
+    asked_again = v.c.patient_until != 0;
     replica_walk_fini(&v.c);
     tool_members_fini(&servers);
     return 0;
@@ -203,12 +206,28 @@ START_TEST(a_holder_that_has_just_returned_is_not_unavailable)
 }
 END_TEST
 
+START_TEST(a_lost_listing_is_repeated)
+{
+    struct trap *listings;
+    static uint64_t count;
+
+    start();
+    listings = trap_set((struct trap){.type = MSG_FRAGMENT_LIST, .to = holder(1), .drop = true});
+    OK(fiber_start(&commands, count_bad_fragments, &count));
+    AWAIT(listings->caught > 0);
+    trap_stop(listings);
+    AWAIT(!commands.n);
+    ck_assert_uint_eq(count, 0);
+    ck_assert(!asked_again); /* The command of 0.4.0 would not. */
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {a_narrow_stripe_is_judged_by_its_own_positions, resuming_deletes_the_stripes_that_no_replica_knows,
                                   an_older_version_does_not_vouch_for_a_stripe, a_snapshot_does_not_vouch_for_a_later_stripe,
                                   overwritten_and_retained_blocks_are_known, a_replica_that_fails_to_answer_vouches_for_nothing,
-                                  a_holder_that_has_just_returned_is_not_unavailable};
+                                  a_holder_that_has_just_returned_is_not_unavailable, a_lost_listing_is_repeated};
 
     return cases_run("audit", tests, ARRAY_SIZE(tests));
 }

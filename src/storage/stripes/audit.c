@@ -158,6 +158,7 @@ static int match_group(struct inquiry *q, struct holder_group *g, struct block_v
     struct stripe_page page = {.more = true};
     int r = 0;
 
+    g->patient = true; /* A connection that is still being restored after a restart says nothing about the fragments. */
     for (struct holder *h = g->of; h < g->of + g->n; h++)
         h->status = is_among(q->req.down, h->store) || reader_confirm_silence(q->f, q->s, h->store) ? -TC_E_UNREACHABLE : 0;
     while (r == 0 && page.more) {

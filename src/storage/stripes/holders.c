@@ -5,6 +5,7 @@
 #include "common/base/work.h"
 
 #define LIST_NS (5 * NS_PER_S)
+#define RETRY_NS (50 * NS_PER_MS)
 #define CALL_NS (15 * NS_PER_S)
 
 struct holder_group *holder_group_new(struct fiber *f, struct storage_server *s, uint64_t id)
@@ -68,7 +69,8 @@ static void call_once(const struct holder_group *g, struct holder_call *calls, u
         const struct holder_call *c = &calls[i];
         const struct fragment_req req = request_of(g, c);
         const struct rpc_query q = {.type = c->type, .body = &req, .payload = c->type == MSG_FRAGMENT_PUT ? c->data : NULL,
-                                    .deadline = env_now(s->env) + (c->type == MSG_FRAGMENT_LIST ? LIST_NS : CALL_NS)};
+                                    .deadline = env_now(s->env) + (c->type == MSG_FRAGMENT_LIST ? LIST_NS : CALL_NS),
+                                    .retry_ns = g->patient ? RETRY_NS : 0, .resend_ns = g->patient ? NS_PER_S : 0, .backoff = 2};
 
         if (!(due >> i & 1) || c->store == s->id.store)
             continue;
