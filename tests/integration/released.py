@@ -100,10 +100,14 @@ def need_release(commit: str) -> str:
 
 # ---- what the second release added: keys, snapshots, trash, quotas and clones ----
 
+def run_tercet(c: Cluster, build: str, *args: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([*c.within('tercet'), os.path.join(build, 'tools', 'tercet'), '--config=' + c.conf, *args],
+                          stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
+
+
 def tercet(c: Cluster, build: str, *args: str, status: int = 0) -> str:
     """Runs the command of @build, which must exit with @status. Returns its standard output, or the message of a failure."""
-    p = subprocess.run([*c.within('tercet'), os.path.join(build, 'tools', 'tercet'), '--config=' + c.conf, *args],
-                       stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
+    p = run_tercet(c, build, *args)
     assert p.returncode == status, (args, p.stdout, p.stderr)
     return p.stderr if status else p.stdout
 

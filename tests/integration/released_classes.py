@@ -3,11 +3,13 @@
 import json
 import os
 import random
+import re
+from collections.abc import Callable
 from pathlib import Path
 
-from cluster import Cluster, Mount, wait_until, write
+from cluster import BUILD, Cluster, Mount, wait_until, write
 from fragments import BLOCK, Stripe, blocks_of, fragment_files, read_stripes, replica_bytes
-from released import tercet
+from released import run_tercet, tercet
 
 # The random part fills both data fragments. The rest compresses well, which also keeps the stored data small.
 CONTENT = random.Random(26).randbytes(3 * BLOCK) + b''.join(b'block %09d\n' % n * (BLOCK // 16) for n in range(3, 256))
@@ -58,13 +60,32 @@ def read_without_a_node(c: Cluster, mount: Mount, name: str) -> None:
     c.wait_healthy()
 
 
-def continue_coded(c: Cluster, build: str, top: str) -> None:
+def verify_once(c: Cluster, build: str, path: str) -> None:
+    tercet(c, build, 'verify', path)
+
+
+def verify_after_rollback(c: Cluster, build: str, path: str) -> None:
+    """If both the command and the storage nodes are of 0.4.0, a node's fragments can look unavailable shortly after its restart.
+
+    The current command does not have that bug, so it must succeed at once. The old one must also succeed, and may report no other
+    state of a fragment until then.
+    """
+    def verified() -> bool:
+        p = run_tercet(c, build, 'verify', path)
+        if p.returncode:
+            assert set(re.findall(r'\d \((\w+)\)', p.stdout)) == {'unavailable'}, (p.stdout, p.stderr)
+        return p.returncode == 0
+    verify_once(c, BUILD, path)
+    wait_until('the old command to verify %s' % path, verified)
+
+
+def continue_coded(c: Cluster, build: str, top: str, verify: Callable[[Cluster, str, str], None] = verify_once) -> None:
     """Reads, verifies and changes the sealed files."""
     assert json.loads(tercet(c, build, 'class', 'get', '--json', top + '/kept'))['class'] == 'archive'
     for name in 'kept', 'changed':
         sealed(c, top + '/' + name)
         assert Path(top, name).read_bytes() == CONTENT, name
-        tercet(c, build, 'verify', top + '/' + name)
+        verify(c, build, top + '/' + name)
     with open(top + '/changed', 'r+b', buffering=0) as f:
         os.pwrite(f.fileno(), b'later', 70000)
         os.fsync(f.fileno())

@@ -20,7 +20,7 @@ from cluster import BUILD, Cluster, Mount, Writer, isolate_mounts, need_fuse, ne
 from gateway import Gateway
 from released import (FIRST, FOURTH, LEVELS, ONE_REPLICA, PREVIOUS, RELEASES, THIRD, VERSIONS, add_fast_device, check_layout, describe,
                       differ, format_with, grow_to_three_replicas, make_files, need_release, tercet, with_programs_of)
-from released_classes import add_class, continue_coded, read_without_a_node, start_coded
+from released_classes import add_class, continue_coded, read_without_a_node, start_coded, verify_after_rollback
 from released_locks import continue_locks, continue_versions, start_locks, start_versions
 from released_services import continue_bucket, continue_mirror, continue_settings, start_bucket, start_mirror, start_settings
 
@@ -189,7 +189,7 @@ def main(commit):
             continue_volume(c, build, new.path, volume)
         if commit == PREVIOUS:
             read_without_a_node(c, new, 'coded')
-            continue_coded(c, build, new.path + '/coded')
+            continue_coded(c, build, new.path + '/coded', verify_after_rollback)
             continue_versions(c, build, new.path, versions)
             continue_locks(c, build, new.path + '/locks', locks)
             take_over_owned(c, build, new.path, serial)
