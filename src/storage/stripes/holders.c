@@ -45,12 +45,14 @@ static struct fragment_req request_of(const struct holder_group *g, const struct
                                  .header = {c->header.data, (uint32_t)c->header.len}};
 }
 
-static void take_answer(struct storage_server *s, struct holder_call *c, struct rpc_answer *a)
+static void take_answer(const struct holder_group *g, struct holder_call *c, struct rpc_answer *a)
 {
-    struct rpc_link *silent = c->type == MSG_FRAGMENT_LIST && a->status == -TC_E_DEADLINE ? server_peer(s, c->store) : NULL;
+    /* A repeated request that could never be sent has also waited until its deadline. */
+    const bool timed_out = a->status == -TC_E_DEADLINE || (g->patient && a->status == -TC_E_UNREACHABLE);
+    struct rpc_link *silent = c->type == MSG_FRAGMENT_LIST && timed_out ? server_peer(g->s, c->store) : NULL;
 
     if (silent)
-        silent->silent = env_now(s->env); /* see look_would_wait() */
+        silent->silent = env_now(g->s->env); /* see look_would_wait() */
     c->status = rpc_decode(a, &fragment_res_schema, &c->res);
     if (c->status < 0 || c->type != MSG_FRAGMENT_GET || (c->flags & FRAGMENT_CONFIRM))
         return;
@@ -68,9 +70,10 @@ static void call_once(const struct holder_group *g, struct holder_call *calls, u
     for (uint32_t i = 0; i < n; i++) {
         const struct holder_call *c = &calls[i];
         const struct fragment_req req = request_of(g, c);
+        const bool repeated = g->patient && c->type == MSG_FRAGMENT_LIST;
         const struct rpc_query q = {.type = c->type, .body = &req, .payload = c->type == MSG_FRAGMENT_PUT ? c->data : NULL,
                                     .deadline = env_now(s->env) + (c->type == MSG_FRAGMENT_LIST ? LIST_NS : CALL_NS),
-                                    .retry_ns = g->patient ? RETRY_NS : 0, .resend_ns = g->patient ? NS_PER_S : 0, .backoff = 2};
+                                    .retry_ns = repeated ? RETRY_NS : 0, .resend_ns = repeated ? NS_PER_S : 0, .backoff = 2};
 
         if (!(due >> i & 1) || c->store == s->id.store)
             continue;
@@ -87,7 +90,7 @@ static void call_once(const struct holder_group *g, struct holder_call *calls, u
         ;
     for (uint32_t i = 0; i < n; i++) {
         if (answers[i])
-            take_answer(s, &calls[i], answers[i]);
+            take_answer(g, &calls[i], answers[i]);
     }
 }
 

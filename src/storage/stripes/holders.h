@@ -31,7 +31,7 @@ struct holder_group {
     struct layout_shape shape;
     bool closed, moving, paused;
     bool has_writers; /* The listing of some member says so. */
-    bool patient;     /* Calls are repeated until their deadline, so they must change nothing. */
+    bool patient;     /* Listings are repeated until their deadline. */
     bool in_shifts;   /* Calls wait for their holder's shift. */
     uint32_t n;
     struct holder of[HOLDERS_MAX]; /* C1 in the order of the positions, and then the nodes that are only in C2 */
