@@ -164,9 +164,7 @@ unsigned tc_client_members(const struct tc_client *c, const char **ret, unsigned
 
 const uint8_t *tc_client_cluster(const struct tc_client *c)
 {
-    static const uint8_t none[16];
-
-    return c->link.map && memcmp(c->link.map->cluster, none, sizeof none) != 0 ? c->link.map->cluster : NULL;
+    return c->link.map && !all_zeros(c->link.map->cluster, sizeof c->link.map->cluster) ? c->link.map->cluster : NULL;
 }
 
 static void await_cluster_tick(struct tc_call *call)
