@@ -22,58 +22,20 @@
 
 /* ---- calls that may hang in a mount ---- */
 
-struct timed_call {
-    void *(*fn)(void *);
-    void *arg;
-    pthread_mutex_t lock;
-    pthread_cond_t ended;
-    bool over;
-};
-
-static void *run_call(void *arg)
-{
-    struct timed_call *c = arg;
-
-    (void)c->fn(c->arg);
-    pthread_mutex_lock(&c->lock);
-    c->over = true;
-    pthread_cond_signal(&c->ended);
-    pthread_mutex_unlock(&c->lock);
-    return NULL;
-}
-
 bool mount_call_within(void *(*fn)(void *), void *arg, int seconds)
 {
-    struct timed_call *c = tc_calloc(1, sizeof *c);
-    pthread_condattr_t monotonic;
     struct timespec end;
     pthread_t thread;
-    bool over;
 
-    *c = (struct timed_call){.fn = fn, .arg = arg, .lock = PTHREAD_MUTEX_INITIALIZER};
-    pthread_condattr_init(&monotonic);
-    pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC); /* A step of the wall clock must not change the timeout. */
-    pthread_cond_init(&c->ended, &monotonic);
-    pthread_condattr_destroy(&monotonic);
-    (void)clock_gettime(CLOCK_MONOTONIC, &end);
+    (void)clock_gettime(CLOCK_MONOTONIC, &end); /* A step of the wall clock must not change the timeout. */
     end.tv_sec += seconds;
-    if (pthread_create(&thread, NULL, run_call, c) != 0) {
-        free(c);
+    if (pthread_create(&thread, NULL, fn, arg) != 0) {
         (void)fn(arg); /* without a timeout */
-        return true;
-    }
-    pthread_mutex_lock(&c->lock);
-    while (!c->over && pthread_cond_timedwait(&c->ended, &c->lock, &end) == 0)
-        ;
-    over = c->over;
-    pthread_mutex_unlock(&c->lock);
-    if (over) {
-        (void)pthread_join(thread, NULL);
-        free(c);
-    } else {
+    } else if (pthread_clockjoin_np(thread, NULL, CLOCK_MONOTONIC, &end) != 0) {
         (void)pthread_detach(thread);
+        return false;
     }
-    return over;
+    return true;
 }
 
 struct probe {
