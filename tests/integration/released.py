@@ -181,8 +181,7 @@ def add_fast_device(c: Cluster) -> None:
 def grow_to_three_replicas(c: Cluster, build: str) -> None:
     def accepted() -> bool:
         """The change is refused until all nodes have registered."""
-        command = [build + '/tools/tercet', '--config=' + c.conf, 'replicas', '3']
-        return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, timeout=120).returncode == 0
+        return run_tercet(c, build, 'replicas', '3').returncode == 0
     wait_until('the change of the replication factor', accepted, 120)
     tercet(c, build, 'replicas', '--wait')
 
