@@ -68,17 +68,21 @@ VARIANTS = {
 }
 
 
-def discard_stale_outputs(directory: str, change_times: dict[str, int]) -> None:
+def last_build(directory: str) -> int:
+    """The time at which ninja last built something, or -1. Ask before configure(), because newer versions of Meson rewrite the log."""
+    log = Path(directory, '.ninja_log')
+    return log.stat().st_mtime_ns if log.exists() else -1
+
+
+def discard_stale_outputs(directory: str, built: int, change_times: dict[str, int]) -> None:
     """ninja overlooks a source that was replaced by an older file, or edited during a build. ccache makes a new build cheap."""
-    seen, log = Path(directory, 'source-times.json'), Path(directory, '.ninja_log')
-    if log.exists():
-        before, built = {}, log.stat().st_mtime_ns
-        with contextlib.suppress(OSError, ValueError):
-            before = json.loads(seen.read_text(encoding='utf-8'))
-        changed = [name for name, time in change_times.items() if before.get(name) != time and not name.endswith('.md')]
-        if any(os.lstat(name).st_mtime_ns <= built for name in changed if os.path.lexists(name)):
-            if subprocess.run(['ninja', '-C', directory, '-t', 'clean'], stdout=subprocess.DEVNULL).returncode:
-                raise Invalid(f'cannot clean {directory}; delete it')
+    seen, before = Path(directory, 'source-times.json'), {}
+    with contextlib.suppress(OSError, ValueError):
+        before = json.loads(seen.read_text(encoding='utf-8'))
+    changed = [name for name, time in change_times.items() if before.get(name) != time and not name.endswith('.md')]
+    if any(os.lstat(name).st_mtime_ns <= built for name in changed if os.path.lexists(name)):
+        if subprocess.run(['ninja', '-C', directory, '-t', 'clean'], stdout=subprocess.DEVNULL).returncode:
+            raise Invalid(f'cannot clean {directory}; delete it')
     seen.write_text(json.dumps(change_times), encoding='utf-8')
 
 

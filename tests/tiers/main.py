@@ -187,9 +187,12 @@ def main() -> int:
 
     known: list[Test] = []
     for variant in builds.VARIANTS if args.mode in ('full', 'declare') else ['optimized']:
-        print(f'Configuring {builds.VARIANTS[variant].directory}...', file=sys.stderr, flush=True)
+        directory = builds.VARIANTS[variant].directory
+        print(f'Configuring {directory}...', file=sys.stderr, flush=True)
+        built = builds.last_build(directory)
         builds.configure(variant, strict=CI or args.mode != 'quick')
-        builds.discard_stale_outputs(builds.VARIANTS[variant].directory, recorder.times)
+        if not args.list:
+            builds.discard_stale_outputs(directory, built, recorder.times)
         known += builds.tests_of(variant)
     titles = collections.Counter(test.title for test in known)
     if twice := [title for title, count in titles.items() if count > 1]:

@@ -117,8 +117,13 @@ def failures():
 
 
 def older_source():
-    sh('echo second >../backup; touch -d yesterday ../backup; tools/test; mv ../backup src/source; tools/test')
+    sh('echo second >../backup; touch -d yesterday ../backup; tools/test; mv ../backup src/source; tools/test --list')
+    assert Path('build-test/src/product').read_text() == 'first'
+    sh('tools/test')
     assert Path('build-test/src/product').read_text() == 'second\n'
+    built = os.stat('build-test/src/product').st_mtime_ns
+    sh('touch .gitignore; tools/test')
+    assert os.stat('build-test/src/product').st_mtime_ns == built, 'an unrelated change has caused a new build'
     sh('git checkout -q .')
 
 
