@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Turns a selection of tests into the jobs that build and run them."""
+import functools
 import math
 import os
 import random
@@ -32,6 +33,12 @@ def is_deterministic(test: Test) -> bool:
     return test.variant == 'rules' or (is_built and bool(test.suites & {'sim', 'model', 'fuzz'}))
 
 
+@functools.cache
+def if_available(wrapper: str) -> list[str]:
+    """The words of this wrapper command, or none if it does not work on this machine or for this user."""
+    return [] if subprocess.run(['sh', '-c', wrapper + ' true'], capture_output=True).returncode else wrapper.split()
+
+
 def test_job(test: Test, after: tuple[str, ...]) -> Job:
     variant, command = VARIANTS[test.variant], test.meson['cmd']
     background = bool(test.suites & COMPUTING)
@@ -42,8 +49,11 @@ def test_job(test: Test, after: tuple[str, ...]) -> Job:
     if is_deterministic(test):
         command = [sys.executable, '-B', '-S', os.path.abspath('tests/reuse.py'), *command]
     # With randomized addresses, some kernels leave no space for ThreadSanitizer.
-    if test.variant == 'tsan' and not subprocess.run(['sh', '-c', 'setarch -R true'], capture_output=True).returncode:
-        command = ['setarch', '-R', *command]
+    if test.variant == 'tsan':
+        command = [*if_available('setarch -R'), *command]
+    # Without a configuration, `tercet` opens every mount that it can see, which would make another test's umount fail.
+    if test.suites & {'integration', 'sanitized'}:
+        command = [*if_available('unshare --mount'), *command]
     return Job(test.title, command, {**environment, **test.meson['env']}, test.meson['workdir'] or variant.directory, after,
                timeout=test.meson['timeout'] * slower or math.inf, background=background,
                weight=CORE if background or test.variant != 'optimized' else 1, alone=not test.meson['is_parallel'],

@@ -99,6 +99,8 @@ def tiers():
     run('tools/test --repeat 2 sample:core', 'core,core', (2, 0, 0))
     run('tools/test stripes -v core -t 8 --no-suite slice-1', 'coded,core,drill zero', (3, 0, 0))
     run('nohup bash -c \'echo $$ >../pid; exec tools/test core\'', 'core', (1, 0, 0), core='kill -HUP "$(cat ../../pid)"; sleep 1')
+    if sh('unshare --mount true 2>/dev/null || echo unavailable') == '':
+        run('tools/test core', 'core', (1, 0, 0), core='[ "$(readlink /proc/self/ns/mnt)" != "%s" ]' % os.readlink('/proc/self/ns/mnt'))
     assert 'no test was selected' in run('tools/test core --no-suite integration', '', (0, 1, 0), 1)
     assert 'no test or subject' in run('tools/test core typo', '', (0, 1, 0), 1)
     for arguments in '--ci --full', '--ci core', '--piece', '--full --minutes=0', '--full --piece core', '--full --typo':
