@@ -17,6 +17,7 @@ RELEASE_LINES_MAX = 90  # of the newest entry in the changelog, which becomes th
 LINK = re.compile(r'\[([^][]*)\]\(([^()\s]+)\)')
 PAGE_NAMED = re.compile(r'\bdocs/[\w/-]+\.md\b')
 FILE_NAMED = re.compile(r'\b(?:src|tests|tools)/[\w./-]+\.(?:c|h|py)\b')
+COMMENT = re.compile(r' ?<!--.*?-->')  # Readers do not see it, so it counts toward neither the columns nor the words.
 
 
 def read(path: str) -> list[str]:
@@ -44,6 +45,7 @@ def check_form(path: str, lines: list[str]) -> list[str]:
     fenced = False
     for n, line in enumerate(lines, 1):
         fenced ^= line.lstrip().startswith('```')
+        line = COMMENT.sub('', line)
         if len(line) > COLUMNS_MAX and not fenced and not re.match(r' {4}| *\|', line):
             bad.append(f'{path}:{n}: {len(line)} columns, more than {COLUMNS_MAX}')
     return bad
@@ -71,9 +73,9 @@ def check_names(path: str, lines: list[str], named: re.Pattern[str] = PAGE_NAMED
 
 
 def check_length() -> list[str]:
-    """Counts the words of the guide and the reference together, as `wc -w` does."""
+    """Counts the words of the guide and the reference together, as `wc -w` does, but without comments."""
     pages = [path for part in ('guide', 'reference') for path in glob.glob(f'docs/{part}/**/*.md', recursive=True)]
-    words = sum(len(line.split()) for path in pages for line in read(path))
+    words = sum(len(COMMENT.sub('', line).split()) for path in pages for line in read(path))
     if words <= MANUAL_WORDS_MAX:
         return []
     return [f'docs/guide, docs/reference: {words} words, more than {MANUAL_WORDS_MAX}; remove repetition or move details to docs/internals']
