@@ -13,7 +13,7 @@ The last line is "N passed, N failed".
 import argparse, contextlib, ctypes, fcntl, os, shutil, signal, subprocess, sys, tempfile, threading, time, traceback
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path += [TESTS, TESTS + '/integration', TESTS + '/kernel']
+sys.path += [TESTS, TESTS + '/integration', TESTS + '/kernel', TESTS + '/tiers']
 os.environ['TERCET_BUILD'] = os.path.dirname(TESTS) + '/build-arm64'
 import aes, arm_guest, builds, mixed, unit  # noqa: E402
 from cluster import BUILD, isolate_mounts, sh  # noqa: E402

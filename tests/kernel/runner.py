@@ -7,7 +7,7 @@ in kernel-results/VERSION/TEST.RESULT in the build directory. The exit status is
 import argparse, glob, json, os, re, shlex, signal, subprocess, sys, tempfile, threading, time
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path += [TESTS, TESTS + '/integration']
+sys.path += [TESTS, TESTS + '/integration', TESTS + '/tiers']
 import image, kernels, released, summary  # noqa: E402
 from cluster import BUILD, SKIP, read, write  # noqa: E402
 from guest import Guest, GuestError, kvm_works, need_qemu  # noqa: E402

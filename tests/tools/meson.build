@@ -11,6 +11,7 @@ if not sanitized # These run none of the compiled programs.
   test('test-alerts', find_program('test-alerts.py'), suite: 'tools', timeout: 240)
   test('test-install-deps', find_program('test-install-deps.py'), suite: 'tools', timeout: 60)
   test('test-summary', find_program('test-summary.py'), suite: 'tools', timeout: 60)
+  test('test-runner-imports', find_program('test-runner-imports.py'), suite: 'tools', timeout: 60)
   test('test-tiers', find_program('test-tiers.py'), suite: 'tools', timeout: 300)
   test('test-release-cache', find_program('test-release-cache.py'), suite: 'tools', timeout: 120)
 endif
