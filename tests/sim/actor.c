@@ -5,6 +5,7 @@
  */
 #include "sim/actor.h"
 #include "client/owner.h"
+#include "sim/excuses.h"
 #include "sim/kernel.h"
 
 #include <stdio.h>
@@ -95,6 +96,7 @@ void actors_killed(struct client *cl)
             continue;
         a->calling = false;
         a->status = ACTOR_KILLED;
+        excuses_call_ended(a, ACTOR_KILLED);
         sim_at(cl->c->s, sim_now(cl->c->s), actor_resume, a);
     }
 }
@@ -128,7 +130,29 @@ static int call_begin(struct actor *a, const char *what)
     a->doing = what;
     a->since = sim_now(a->c->s);
     a->len = 0;
+    a->subject = (struct call_subject){.since = a->since};
     return 0;
+}
+
+/* Describes the call that has just begun. */
+static void about(struct actor *a, enum call_effect kind, uint64_t ino, uint64_t other)
+{
+    a->subject.kind = kind;
+    a->subject.inos[0] = ino;
+    a->subject.inos[1] = other;
+    excuses_call_begins(a);
+}
+
+/* Scripted cases pass files from one actor to another, and such a call has no subject. */
+static void about_file(struct actor *a, enum call_effect kind, const struct tc_file *f)
+{
+    for (const struct opened *o = a->opened; o < a->opened + ARRAY_SIZE(a->opened); o++) {
+        if (o->f == f) {
+            a->subject.since = o->at;
+            about(a, kind, o->ino, 0);
+            return;
+        }
+    }
 }
 
 static int call_wait(struct actor *a)
@@ -139,6 +163,8 @@ static int call_wait(struct actor *a)
         a->cancel = NULL;
         actor_suspend(a);
     }
+    if (a->status != ACTOR_KILLED)
+        excuses_call_ended(a, a->status);
     a->c->n_ops++;
     if (a->status < 0)
         a->c->n_errors++;
@@ -277,6 +303,7 @@ int a_truncate(struct actor *a, uint64_t ino, uint64_t size)
     struct setattr_req set = {.ino = ino, .mask = SET_SIZE, .size = size};
 
     CALL(a, "truncate", tc_setattr(a->cl->tc, &set, on_entry, a));
+    about(a, CALL_WRITES, ino, 0);
     return change_wait(a);
 }
 
@@ -285,6 +312,7 @@ int a_utimes(struct actor *a, uint64_t ino, uint64_t mtime)
     struct setattr_req set = {.ino = ino, .mask = SET_MTIME, .mtime = mtime};
 
     CALL(a, "utimes", tc_setattr(a->cl->tc, &set, on_entry, a));
+    about(a, CALL_ALTERS, ino, 0);
     return call_wait(a);
 }
 
@@ -293,6 +321,7 @@ int a_chmod(struct actor *a, uint64_t ino, uint32_t mode)
     struct setattr_req set = {.ino = ino, .mask = SET_MODE, .mode = mode};
 
     CALL(a, "chmod", tc_setattr(a->cl->tc, &set, on_entry, a));
+    about(a, CALL_ALTERS, ino, 0);
     return call_wait(a);
 }
 
@@ -302,6 +331,7 @@ int a_make(struct actor *a, uint64_t parent, const char *name, uint32_t mode, bo
 {
     CALL(a, S_ISDIR(mode) ? "mkdir" : "create",
          tc_make(a->cl->tc, parent, name, mode, 0, NULL, &cred, excl, on_entry, a));
+    about(a, CALL_CREATES, parent, 0);
     return call_wait(a);
 }
 
@@ -309,24 +339,28 @@ int a_symlink(struct actor *a, uint64_t parent, const char *name, const char *ta
 {
     CALL(a, "symlink",
          tc_make(a->cl->tc, parent, name, S_IFLNK | 0777, 0, target, &cred, true, on_entry, a));
+    about(a, CALL_CREATES, parent, 0);
     return call_wait(a);
 }
 
 int a_link(struct actor *a, uint64_t ino, uint64_t parent, const char *name)
 {
     CALL(a, "link", tc_link(a->cl->tc, ino, parent, name, on_entry, a));
+    about(a, CALL_NAMES, parent, 0);
     return call_wait(a);
 }
 
 int a_unlink(struct actor *a, uint64_t parent, const char *name, bool dir)
 {
     CALL(a, dir ? "rmdir" : "unlink", tc_unlink(a->cl->tc, parent, name, dir, on_status, a));
+    about(a, CALL_NAMES, parent, 0);
     return call_wait(a);
 }
 
 int a_replace_if(struct actor *a, uint64_t dir, const char *name, const char *new_name, const struct expected *expect)
 {
     CALL(a, "rename", tc_rename_if(a->cl->tc, dir, name, dir, new_name, 0, NULL, expect, NULL, on_status, a));
+    about(a, CALL_NAMES, dir, 0);
     return call_wait(a);
 }
 
@@ -346,6 +380,7 @@ int a_rename(struct actor *a, uint64_t parent, const char *name, uint64_t new_pa
              uint32_t flags)
 {
     CALL(a, "rename", tc_rename(a->cl->tc, parent, name, new_parent, new_name, flags, on_status, a));
+    about(a, CALL_NAMES, parent, new_parent);
     return call_wait(a);
 }
 
@@ -459,7 +494,12 @@ int a_list(struct actor *a, uint64_t ino)
 int a_open(struct actor *a, uint64_t ino, uint32_t flags, struct tc_file **ret_file)
 {
     CALL(a, "open", tc_open(a->cl->tc, ino, flags, ret_file, on_entry, a));
-    return (flags & TC_OPEN_TRUNC) ? change_wait(a) : call_wait(a);
+    about(a, flags & TC_OPEN_TRUNC ? CALL_WRITES : CALL_READS, ino, 0);
+    if ((flags & TC_OPEN_TRUNC) ? change_wait(a) : call_wait(a))
+        return a->status;
+    memmove(a->opened + 1, a->opened, sizeof a->opened - sizeof a->opened[0]);
+    a->opened[0] = (struct opened){*ret_file, ino, a->since};
+    return 0;
 }
 
 void a_release(struct actor *a, struct tc_file *f, uint64_t kills)
@@ -480,6 +520,7 @@ int a_read(struct actor *a, struct tc_file *f, uint64_t off, size_t len)
         return 0;
     }
     CALL(a, "read", tc_read(a->cl->tc, f, off, len, on_read, a));
+    about_file(a, CALL_READS, f);
     if (call_wait(a) == 0 && a->cl->kernel && a->cl->kills == kills)
         kernel->fill(a, f, off, len, stamp);
     return a->status;
@@ -500,18 +541,21 @@ int a_write(struct actor *a, struct tc_file *f, const void *data, size_t len, ui
     call_begin(a, "write");
     (void)tc_write(a->cl->tc, f, b, lead, len, off, append, false, on_write, a);
     buf_unref(b);
+    about_file(a, CALL_WRITES, f);
     return change_wait(a);
 }
 
 int a_punch(struct actor *a, struct tc_file *f, uint64_t off, uint64_t len)
 {
     CALL(a, "punch", tc_fallocate(a->cl->tc, f, TC_FALLOC_PUNCH | TC_FALLOC_KEEP_SIZE, off, len, on_status, a));
+    about_file(a, CALL_WRITES, f);
     return change_wait(a);
 }
 
 int a_clone(struct actor *a, struct tc_file *to, struct tc_file *from, uint64_t off, uint64_t len)
 {
     CALL(a, "clone", tc_clone(a->cl->tc, to, from, off, len, on_write, a));
+    about_file(a, CALL_WRITES, to);
     return change_wait(a);
 }
 
@@ -562,24 +606,28 @@ int a_block_versions(struct actor *a, uint64_t view, uint64_t count)
 int a_seek(struct actor *a, struct tc_file *f, uint64_t off, bool hole)
 {
     CALL(a, "seek", tc_seek(a->cl->tc, f, off, hole, on_seek, a));
+    about_file(a, CALL_READS, f);
     return call_wait(a);
 }
 
 int a_fsync(struct actor *a, struct tc_file *f)
 {
     CALL(a, "fsync", tc_fsync(a->cl->tc, f, on_status, a));
+    about_file(a, CALL_SYNCS, f);
     return call_wait(a);
 }
 
 int a_fsync_dir(struct actor *a, uint64_t ino)
 {
     CALL(a, "fsync of a directory", tc_fsync_dir(a->cl->tc, ino, on_status, a));
+    about(a, CALL_SYNCS_DIR, ino, 0);
     return call_wait(a);
 }
 
 int a_sync(struct actor *a)
 {
     CALL(a, "sync", tc_sync(a->cl->tc, on_status, a));
+    about(a, CALL_SYNCS, 0, 0);
     return call_wait(a);
 }
 
@@ -597,6 +645,7 @@ static void cancel_call(void *arg)
 static int lock_call(struct actor *a, struct tc_file *f, const struct file_lock *l, uint64_t wait_ns)
 {
     CALL(a, l->type == LOCK_UNLOCK ? "unlock" : "lock", a->cancel = tc_lock(a->cl->tc, f, l, wait_ns > 0, on_status, a));
+    about_file(a, CALL_READS, f);
     if (wait_ns) {
         a->cancel_at = sim_now(a->c->s) + wait_ns;
         sim_at(a->c->s, a->cancel_at, cancel_call, a);
@@ -627,5 +676,6 @@ static void on_lock(void *arg, int status, const struct file_lock *other)
 int a_lock_test(struct actor *a, struct tc_file *f, const struct file_lock *l)
 {
     CALL(a, "lock test", tc_lock_test(a->cl->tc, f, l, on_lock, a));
+    about_file(a, CALL_READS, f);
     return call_wait(a);
 }

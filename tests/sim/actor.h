@@ -21,6 +21,21 @@ struct actor_entry {
     uint32_t mode;
 };
 
+/* What a call is about, which decides whether it may report a loss (excuses.h). */
+struct call_subject {
+    enum call_effect {
+        CALL_READS,
+        CALL_WRITES,  /* the data of inos[0] */
+        CALL_ALTERS,  /* the attributes of inos[0] */
+        CALL_CREATES, /* an inode in the directory inos[0] */
+        CALL_NAMES,   /* any other change of these directories */
+        CALL_SYNCS,   /* the file inos[0], or everything if that is 0 */
+        CALL_SYNCS_DIR,
+    } kind;
+    uint64_t inos[2]; /* 0: none */
+    uint64_t since;   /* when the call began, or when its file was opened */
+};
+
 struct actor {
     struct cluster *c;
     struct client *cl;
@@ -46,6 +61,12 @@ struct actor {
     struct tc_call *cancel; /* the call under way, to be cancelled at cancel_at */
     uint64_t cancel_at;
     bool found; /* by a_lock_test() */
+    struct call_subject subject;
+    bool excused; /* An outage explains the error of the last call. */
+    struct opened {
+        const struct tc_file *f;
+        uint64_t ino, at;
+    } opened[16]; /* the files that it has opened last, the newest first */
     struct coro *coro;
 };
 

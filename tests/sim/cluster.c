@@ -15,6 +15,7 @@
 #include "common/store/space_reserve.h"
 #include "common/base/log.h"
 #include "sim/actor.h"
+#include "sim/excuses.h"
 #include "sim/keyring.h"
 #include "sim/nemesis.h"
 
@@ -76,7 +77,7 @@ void cluster_fail(struct cluster *c, const char *fmt, ...)
 
 /* ---- lives ---------------------------------------------------------------------------------------- */
 
-static void client_new_life(struct client *cl)
+void client_new_life(struct client *cl)
 {
     struct cluster *c = cl->c;
 
@@ -99,34 +100,13 @@ uint32_t life_of_nobody(struct cluster *c)
     return r;
 }
 
-void client_life_lost(struct client *cl, const char *why)
+void client_died(struct client *cl, const char *why)
 {
-    struct life *l = &cl->c->lives[cl->life];
-
-    l->lost = true;
-    snprintf(l->why, sizeof l->why, "%s", why);
+    cl->deaths++;
+    cl->c->lives[cl->life].lost = true;
+    cl->outage = (struct outage){0};
     cluster_log(cl->c, "client %u life %u ended: %s", cl->index, cl->life, why);
     client_new_life(cl);
-}
-
-/* For so long that others may have been given what it has? They are after 2.2 s (PROTOCOL 2.7), or the TTL. */
-static void disturbed_look(struct client *cl)
-{
-    uint64_t long_ns = MIN(cl->c->opt.ttl_ms * NS_PER_MS, 2 * NS_PER_S) / 2;
-
-    if (cl->disturbed_since && sim_now(cl->c->s) + 1 > cl->disturbed_since + long_ns)
-        cl->c->lives[cl->life].disturbed = true;
-}
-
-void client_disturb(struct client *cl, bool on)
-{
-    disturbed_look(cl);
-    if (!on && cl->keep && !cl->tc)
-        return; /* it is dead, and comes back */
-    if (!on)
-        cl->disturbed_since = 0;
-    else if (!cl->disturbed_since)
-        cl->disturbed_since = sim_now(cl->c->s) + 1;
 }
 
 bool life_same_process(struct cluster *c, uint32_t a, uint32_t b)
@@ -136,21 +116,26 @@ bool life_same_process(struct cluster *c, uint32_t a, uint32_t b)
 
 bool life_may_lose(struct cluster *c, uint32_t life)
 {
-    struct life *l = &c->lives[life];
-    struct client *cl = &c->clients[l->client];
-
-    if (cl->life == life)
-        disturbed_look(cl);
-    return l->lost || l->disturbed;
+    return c->lives[life].lost || c->lives[life].outage;
 }
 
 /* ---- members -------------------------------------------------------------------------------------- */
+
+/* The nemesis restarts a server that gives up, but only a fault of its disk or its removal from the cluster is a reason to. */
+static void check_giving_up(struct cluster *c, struct sim_node *node, int err)
+{
+    const uint32_t reasons = FAULT_DAMAGE | FAULT_FULL | FAULT_SYNC | FAULT_MOUNTS | FAULT_MEMBERS | FAULT_NODES;
+
+    if (c->after_step && !(c->opt.faults & reasons) && !sim_node_crashed(node))
+        cluster_fail(c, "%s gives up without a reason: %s", sim_node_host(node), tc_error_name(err));
+}
 
 static void member_on_failed(void *arg, int err, const char *what)
 {
     struct member *m = arg;
 
     cluster_log(m->c, "member %u gives up: %s (%s)", m->id, tc_error_name(err), what);
+    check_giving_up(m->c, m->node, err);
     m->fatal = true;
 }
 
@@ -249,6 +234,7 @@ static void store_on_fatal(void *arg, int err, const char *why)
     struct store *s = arg;
 
     cluster_log(s->c, "store %u gives up: %s (%s)", s->id, tc_error_name(err), why ? why : "");
+    check_giving_up(s->c, s->node, err);
     s->fatal = true;
     s->not_needed = err == -TC_E_CONFIG && why && strstr(why, "move the files out");
 }
@@ -363,13 +349,11 @@ void client_boot(struct client *cl)
         if (c->members[i].in)
             members[cfg.n_members++] = c->members[i].endpoint;
     env = sim_node_boot(cl->node);
-    if (!cl->keep || !cl->kills)
+    if (!cl->kills)
         client_new_life(cl);
     if (c->opt.kernel)
         c->opt.kernel->boot(cl, env, &cfg);
     r = tc_client_open(env, &cfg, client_on_ready, cl, &cl->tc);
-    if (cl->keep && cl->kills)
-        client_disturb(cl, false);
     if (r)
         cluster_fail(c, "client %u does not open: %s", cl->index, tc_error_name(r));
     else if (c->opt.evict)
@@ -379,13 +363,8 @@ void client_boot(struct client *cl)
 void client_kill(struct client *cl)
 {
     cl->kills++;
-    if (cl->keep) {
-        client_disturb(cl, true);
-    } else {
-        client_disturb(cl, false);
-        cl->deaths++;
-        client_life_lost(cl, "killed");
-    }
+    if (!cl->keep)
+        client_died(cl, "killed");
     cl->ready = false;
     sim_node_kill(cl->node);
     tc_client_free(cl->tc);
@@ -664,6 +643,8 @@ bool cluster_run(struct cluster *c, uint64_t until, bool (*done)(struct cluster 
         if (sim_now(c->s) >= until)
             return false;
         sim_step(c->s);
+        if (c->after_step)
+            c->after_step(c);
         cluster_reap(c);
     }
     return false;
@@ -687,6 +668,7 @@ void cluster_free(struct cluster *c)
     for (unsigned i = 0; i < c->n_actors; i++)
         actor_free(c->actors[i]);
     operator_free(c);
+    excuses_free(c);
     sim_free(c->s);
     for (unsigned i = 0; i < c->opt.n_client; i++)
         takeover_mem_close(c->clients[i].keep);

@@ -13,7 +13,7 @@
 #include "sim/sim.h"
 #include "storage/server/server.h"
 
-enum { METAS_MAX = 5, SPARES_MAX = 2, MEMBERS_MAX = METAS_MAX + SPARES_MAX, STORES_MAX = 32, CLIENTS_MAX = 6, ACTORS_MAX = 64 };
+enum { METAS_MAX = 5, SPARES_MAX = 2, MEMBERS_MAX = METAS_MAX + SPARES_MAX, STORES_MAX = 32, CLIENTS_MAX = 6, ACTORS_MAX = 128 };
 
 struct cluster_options {
     uint64_t seed;
@@ -97,12 +97,16 @@ struct client {
     int open_status;
     bool fence_mount; /* the mount option, from its next start */
     bool doomed;      /* The nemesis is evicting it, and will kill it. Its actors stop once it is fenced. */
-    /*
-     * A life of the client as its writes see it: ends with a kill, or when an operation fails for good. What was
-     * not synced in an ended life may be lost.
-     */
-    uint32_t life;
-    uint64_t disturbed_since; /* true time at which it was cut off or stopped; 0: it is not */
+    bool wants_cut, cut_off; /* A workload asks the nemesis to cut it off now, and the nemesis has done so (nemesis_cut.c). */
+    uint32_t life; /* It ends with the process or with an outage, and what was not synced in it may then be lost. */
+    struct outage { /* excuses.h; the times are true times */
+        unsigned causes;             /* enum outage_cause bits of the present outage; 0: there is none */
+        uint64_t at_least_until;
+        uint64_t ended;              /* the end of the last one; 0: this process has had none; UINT64_MAX: it goes on */
+        uint64_t severe_ended;       /* the same for the last one that is over, and was more than a revocation */
+        uint64_t synced, synced_all; /* when the first fsync and the first syncfs after it have returned */
+    } outage;
+    uint64_t sync_errors; /* the number of failed calls of fsync and syncfs */
     uint64_t kills;
     uint64_t deaths; /* kills that ended what it had not synced */
     struct takeover_mem *keep; /* its state outlives it; NULL: it does not */
@@ -113,10 +117,8 @@ struct client {
 struct life { /* by number */
     uint32_t client;
     uint64_t process; /* the client's deaths before: lives of one process share its buffers */
-    bool lost;      /* killed, or told an error */
-    bool told;      /* began with an error: what was open before may report it once more */
-    bool disturbed; /* was stopped or cut off for so long that it may have been expired */
-    char why[64];
+    bool lost;       /* The process has died. */
+    unsigned outage; /* enum outage_cause bits */
 };
 
 struct actor;
@@ -143,6 +145,9 @@ struct cluster {
     void (*watch_log)(const char *line); /* coverage.h, or NULL */
     void (*strike_log)(void *arg, const char *line); /* the nemesis waits for something that is soon over, or NULL */
     void *strike_arg;
+    void (*after_step)(struct cluster *c); /* check_sessions.h, or NULL */
+    struct ledger *ledger;                 /* excuses.c */
+    bool disks_were_full;                  /* The fault `full` has struck. */
     bool stopping;  /* actors end at their next operation */
     bool failed;
     char why[1024];
@@ -193,12 +198,11 @@ void operator_follow(struct member *m); /* its endpoint has changed */
 void operator_free(struct cluster *c);
 void client_boot(struct client *cl);
 void client_kill(struct client *cl);
-/* The present life of @cl ended: its unsynced writes may be lost. */
-void client_life_lost(struct client *cl, const char *why);
+void client_new_life(struct client *cl);
+/* The process of @cl has died together with its buffers. */
+void client_died(struct client *cl, const char *why);
 /* One that shares no buffers with any: what it sees is durable. */
 uint32_t life_of_nobody(struct cluster *c);
-/* The nemesis cut @cl off or stopped it (on), or gave it back. */
-void client_disturb(struct client *cl, bool on);
 /* May unsynced writes of @life be gone? */
 bool life_may_lose(struct cluster *c, uint32_t life);
 /* What one of them wrote the other may see unflushed. */

@@ -10,16 +10,19 @@
  *
  * With names written behind, a client that dies takes the end of what it was answered with it: never what it had synced, nor what
  * another client has seen. So the worlds before each such operation are kept until then, and are possible again if the client dies.
+ *
+ * They are also possible again when the client has an outage (excuses.h), and the missing operations are then *unsent*. Each world applies
+ * them in their order at any time, and must have done so when the outage is over (PROTOCOL 11.9). It may skip one only if the client has
+ * died or lost its session, or if another client has changed the tree.
  */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include "sim/nemesis.h"
 #include "sim/workload.h"
 
-enum { DIRS = 3, NAMES = 6, OBJECTS = DIRS * NAMES + 2, WORLDS_MAX = 1024, GHOSTS_MAX = 3, RECENT_MAX = 6 };
+enum { DIRS = 3, NAMES = 6, OBJECTS = DIRS * NAMES + 2, WORLDS_MAX = 4096, GHOSTS_MAX = 3, RECENT_MAX = 6 };
 enum kind { FREE, FILE_, DIR_, LINK_ };
 enum verb { MAKE, UNLINK, LINK, RENAME };
 
@@ -44,6 +47,7 @@ struct op {
 struct world {
     struct state s;
     uint32_t ghosts; /* bit per ghost that has not struck */
+    uint32_t unsent; /* bit per unsent operation that is neither applied nor skipped */
 };
 
 struct names {
@@ -59,9 +63,16 @@ struct names {
     struct {
         struct world *worlds; /* before it */
         unsigned n;
+        struct op op;
     } recent[RECENT_MAX]; /* operations that may be lost, oldest first */
     unsigned n_recent;
     uint32_t recent_life; /* of the client that did them */
+    uint64_t sync_errors; /* of that client before the first */
+    struct op unsent[2 * RECENT_MAX];
+    unsigned n_unsent;
+    uint32_t unsent_life;
+    uint64_t unsent_until; /* A batch of a dead client may be applied until then. */
+    bool contested;        /* Another client may have changed the tree while operations were unsent. */
 };
 
 struct names *names_new(struct cluster *c, const char *name)
@@ -225,15 +236,51 @@ static void world_add(struct names *n, const struct world *w)
     n->worlds[n->n_worlds++] = *w;
 }
 
-/* The client that did the last operations may have died with them: any end of them may be missing. */
+/* The client that did the last operations has died, or has an outage: any end of them may be missing. */
 static void recent_lost(struct names *n)
 {
     if (!n->n_recent || !life_may_lose(n->c, n->recent_life))
         return;
-    for (unsigned i = 0; i < n->n_recent; i++)
-        for (unsigned k = 0; k < n->recent[i].n; k++)
-            world_add(n, &n->recent[i].worlds[k]);
+    ASSERT(!n->n_unsent);
+    n->n_unsent = n->c->lives[n->recent_life].outage ? n->n_recent : 0;
+    n->unsent_life = n->recent_life;
+    n->unsent_until = UINT64_MAX;
+    n->contested = false;
+    for (unsigned i = 0; i < n->n_recent; i++) {
+        n->unsent[i] = n->recent[i].op;
+        for (struct world *w = n->recent[i].worlds; w < n->recent[i].worlds + n->recent[i].n; w++) {
+            w->unsent = ((1u << n->n_unsent) - 1) >> i << i;
+            world_add(n, w);
+        }
+    }
     recent_clear(n);
+}
+
+static bool has_ghosts(const struct names *n)
+{
+    for (unsigned g = 0; g < GHOSTS_MAX; g++)
+        if (n->ghost_until[g])
+            return true;
+    return false;
+}
+
+/* Adds the worlds that follow from @w when its next unsent operation is applied or skipped. */
+static void unsent_step(struct names *n, struct world w)
+{
+    const struct life *l = &n->c->lives[n->unsent_life];
+    const struct op *op = &n->unsent[__builtin_ctz(w.unsent)];
+
+    w.unsent &= w.unsent - 1;
+    n->contested = n->contested || has_ghosts(n);
+    if (n->contested || l->lost || (l->outage & (OUTAGE_EXPIRED | OUTAGE_EVICTED)))
+        world_add(n, &w);
+    (void)apply(&w.s, op);
+    world_add(n, &w);
+}
+
+static bool has_unsent_of(const struct names *n, const struct actor *a)
+{
+    return n->n_unsent && life_same_process(n->c, n->unsent_life, a->cl->life);
 }
 
 /* Ghosts may strike now, in any order; those whose time is over are gone. */
@@ -245,7 +292,9 @@ static void worlds_expand(struct names *n)
     for (unsigned g = 0; g < GHOSTS_MAX; g++)
         if (n->ghost_until[g] && n->ghost_until[g] < sim_now(n->c->s))
             over |= 1u << g;
-    for (unsigned i = 0; i < n->n_worlds; i++) /* grows as it goes */
+    for (unsigned i = 0; i < n->n_worlds; i++) { /* grows as it goes */
+        if (n->worlds[i].unsent)
+            unsent_step(n, n->worlds[i]);
         for (unsigned g = 0; g < GHOSTS_MAX; g++) {
             struct world w = n->worlds[i];
 
@@ -255,6 +304,7 @@ static void worlds_expand(struct names *n)
             (void)apply(&w.s, &n->ghosts[g]); /* an error strikes, too: it changes nothing */
             world_add(n, &w);
         }
+    }
     for (unsigned i = 0; i < n->n_worlds; i++)
         n->worlds[i].ghosts &= ~over;
     for (unsigned g = 0; g < GHOSTS_MAX; g++)
@@ -280,6 +330,9 @@ static void ghost_add(struct names *n, const struct op *op)
     n->ghost_until[g] = sim_now(n->c->s) + 60 * NS_PER_S;
     for (unsigned i = 0; i < n->n_worlds; i++)
         n->worlds[i].ghosts |= 1u << g;
+    for (unsigned i = 0; i < n->n_recent; i++)
+        for (unsigned k = 0; k < n->recent[i].n; k++)
+            n->recent[i].worlds[k].ghosts |= 1u << g;
 }
 
 /* Keep the worlds for which @fits says so (and notes what it learnt). False: none is left. */
@@ -297,6 +350,27 @@ static bool worlds_filter(struct names *n, bool (*fits)(struct world *w, const v
         return false; /* as they were, for the report */
     n->n_worlds = kept;
     return true;
+}
+
+static bool has_sent_all(struct world *w, const void *arg TC_UNUSED)
+{
+    return !w->unsent;
+}
+
+/* Is called before a call begins, which must see the unsent operations if their outage is over by now. */
+static void worlds_prepare(struct names *n)
+{
+    const struct life *l;
+
+    worlds_expand(n);
+    l = &n->c->lives[n->unsent_life];
+    if (!n->n_unsent || n->c->clients[l->client].life == n->unsent_life)
+        return;
+    n->unsent_until = l->lost ? MIN(n->unsent_until, sim_now(n->c->s) + 60 * NS_PER_S) : 0;
+    if (sim_now(n->c->s) < n->unsent_until)
+        return;
+    ASSERT(worlds_filter(n, has_sent_all, NULL));
+    n->n_unsent = 0;
 }
 
 static void world_print(struct names *n, const struct world *w, int d)
@@ -337,7 +411,7 @@ static bool fits_op(struct world *w, const void *arg)
     const struct answer *x = arg;
 
     if (x->status == -TC_E_NOSPC) /* refused: it is not done, and never will be */
-        return (x->a->c->opt.faults & FAULT_FULL) && (x->op->verb == MAKE || x->op->verb == LINK);
+        return x->a->c->disks_were_full && (x->op->verb == MAKE || x->op->verb == LINK);
     if (apply(&w->s, x->op) != x->status)
         return false;
     if (x->status == 0 && x->op->verb == MAKE)
@@ -387,7 +461,7 @@ static void names_list(struct actor *a, struct names *n)
         struct answer x = {.a = a, .d = d};
         int r;
 
-        worlds_expand(n);
+        worlds_prepare(n);
         r = a_list(a, n->dirs[d]);
         if (r) {
             if (!outcome_unknown(a, r, "readdir"))
@@ -395,7 +469,7 @@ static void names_list(struct actor *a, struct names *n)
             return;
         }
         worlds_expand(n);
-        if (worlds_filter(n, fits_list, &x))
+        if (has_unsent_of(n, a) || worlds_filter(n, fits_list, &x)) /* Its cache may show operations that are yet to be refused. */
             continue;
         for (unsigned k = 0; k < a->n_entries; k++)
             cluster_log(a->c, "%s/d%d: found %s ino %" PRIu64 " mode %o", n->name, d, a->entries[k].name,
@@ -409,25 +483,54 @@ static void names_list(struct actor *a, struct names *n)
         recent_clear(n);
 }
 
+/* Returns whether the client's operations in the tree are durable or known to be lost, the last of which is @op. */
+static bool sync_op(struct actor *a, struct names *n, const struct op *op)
+{
+    int r = a_fsync_dir(a, n->dirs[op->verb == MAKE || op->verb == UNLINK ? op->d : op->d2]);
+
+    if (r && !outcome_unknown(a, r, "fsync of a directory"))
+        cluster_fail(a->c, "%s: fsync of a directory: %s", n->name, tc_error_name(r));
+    return r == 0;
+}
+
+/* Another program's fsync may have reported the loss of an operation in another directory. */
+static void recent_sync(struct actor *a, struct names *n)
+{
+    if (sync_op(a, n, &n->recent[n->n_recent - 1].op) && (a->cl->sync_errors == n->sync_errors || !life_may_lose(a->c, n->recent_life)))
+        recent_clear(n);
+}
+
 /* @op was answered, perhaps before it is durable. @worlds: before it. Takes them. */
 static void recent_add(struct actor *a, struct names *n, const struct op *op, struct world *worlds, unsigned n_worlds)
 {
-    int r;
-
+    if (!n->n_recent)
+        n->sync_errors = a->cl->sync_errors;
     n->recent[n->n_recent].worlds = worlds;
+    n->recent[n->n_recent].op = *op;
     n->recent[n->n_recent++].n = n_worlds;
     n->recent_life = a->cl->life;
-    if (n->n_recent < RECENT_MAX && !life_may_lose(a->c, a->cl->life) && sim_below(&a->rng, 4))
-        return;
-    r = a_fsync_dir(a, n->dirs[op->verb == MAKE || op->verb == UNLINK ? op->d : op->d2]);
-    if (r == 0) {
-        recent_clear(n);
-    } else if (!outcome_unknown(a, r, "fsync of a directory")) {
-        cluster_fail(a->c, "%s: fsync of a directory: %s", n->name, tc_error_name(r));
-    } else {
-        recent_lost(n);
-        recent_clear(n);
+    if (n->n_recent == RECENT_MAX || life_may_lose(a->c, a->cl->life) || sim_below(&a->rng, 4) == 0)
+        recent_sync(a, n);
+}
+
+/* While operations are unsent, every other one is synced at once. Returns true if nothing is left to judge. */
+static bool judge_beside_unsent(struct actor *a, struct names *n, const struct op *op, int r)
+{
+    const bool own = has_unsent_of(n, a);
+    const uint64_t sync_errors = a->cl->sync_errors;
+
+    if (r == 0 && (!sync_op(a, n, op) || a->cl->sync_errors != sync_errors)) {
+        ghost_add(n, op);
+        return true;
     }
+    if (r == 0 && own) {
+        ASSERT(n->n_unsent < ARRAY_SIZE(n->unsent));
+        for (unsigned i = 0; i < n->n_worlds; i++)
+            n->worlds[i].unsent |= 1u << n->n_unsent;
+        n->unsent[n->n_unsent++] = *op;
+    }
+    n->contested = n->contested || (r == 0 && !own);
+    return own;
 }
 
 static void judge(struct actor *a, struct names *n, const struct op *op, int r)
@@ -441,9 +544,12 @@ static void judge(struct actor *a, struct names *n, const struct op *op, int r)
         ghost_add(n, op);
         return;
     }
+    recent_lost(n);
+    if (n->n_unsent && judge_beside_unsent(a, n, op, r))
+        return;
     worlds_expand(n);
     n_before = n->n_worlds;
-    if (r == 0 && a->c->opt.behind) {
+    if (r == 0 && a->c->opt.behind && !n->n_unsent) {
         before = tc_calloc(n_before, sizeof *before);
         memcpy(before, n->worlds, n_before * sizeof *before);
     }
@@ -482,7 +588,7 @@ static void do_link(struct actor *a, struct names *n, struct op *op)
     struct object *o = get(&n->worlds[0].s, op->d, op->i);
 
     /* Whether it is there, what it is, and which of two errors comes first must be beyond doubt. */
-    if (n->n_worlds > 1 || n->worlds[0].ghosts || !o || !o->ino ||
+    if (n->n_worlds > 1 || n->n_unsent || n->worlds[0].ghosts || !o || !o->ino ||
         (o->kind == DIR_ && get(&n->worlds[0].s, op->d2, op->i2)))
         return;
     op->ino = o->ino;
@@ -504,12 +610,12 @@ static void do_lookup(struct actor *a, struct names *n, int d, int i)
     struct answer x = {.a = a, .d = d, .i = i};
 
     snprintf(n->what, sizeof n->what, "lookup d%d/%s by client %u", d, name_of(i), a->cl->index);
-    worlds_expand(n);
+    worlds_prepare(n);
     x.status = a_lookup(a, n->dirs[d], name_of(i));
     if (outcome_unknown(a, x.status, n->what))
         return;
     worlds_expand(n);
-    if (!worlds_filter(n, fits_lookup, &x)) {
+    if (!has_unsent_of(n, a) && !worlds_filter(n, fits_lookup, &x)) {
         world_print(n, &n->worlds[0], d);
         cluster_fail(a->c, "%s: %s: got %s ino %" PRIu64 " nlink %u mode %o, which nothing explains (%u worlds)",
                      n->name, n->what, tc_error_name(x.status), a->ino, a->nlink, a->mode, n->n_worlds);
@@ -525,7 +631,13 @@ static void names_op(struct actor *a, struct names *n)
     op.i = (int)sim_below(g, NAMES);
     op.d2 = (int)sim_below(g, DIRS);
     op.i2 = (int)sim_below(g, NAMES);
-    worlds_expand(n);
+    worlds_prepare(n);
+    if (n->n_recent == RECENT_MAX) { /* The fsync was interrupted by a takeover. */
+        recent_sync(a, n);
+        return;
+    }
+    if (has_unsent_of(n, a) || (n->n_recent && n->recent_life != a->cl->life))
+        return;
     o = get(&n->worlds[0].s, op.d, op.i);
     switch (ghost_free(n) ? sim_below(g, 16) : 15) {
     case 0 ... 5:
@@ -592,7 +704,7 @@ struct names *names_view(struct names *n, const struct view *v)
     memcpy(r->worlds, n->worlds, n->n_worlds * sizeof *r->worlds);
     r->n_worlds = n->n_worlds;
     for (unsigned i = 0; i < r->n_worlds; i++) {
-        r->worlds[i].ghosts = 0; /* they strike no more */
+        r->worlds[i].ghosts = r->worlds[i].unsent = 0; /* they strike no more */
         for (int k = 0; k < OBJECTS; k++) {
             struct object *o = &r->worlds[i].s.o[k];
 
@@ -681,7 +793,7 @@ void fight_turn(struct actor *a, struct fight *f)
     --*maybe;
     if (r == 0)
         ++*yes;
-    else if (r != (make ? -TC_E_EXIST : -TC_E_NOENT) && !(make && r == -TC_E_NOSPC && (a->c->opt.faults & FAULT_FULL)))
+    else if (r != (make ? -TC_E_EXIST : -TC_E_NOENT) && !(make && r == -TC_E_NOSPC && a->c->disks_were_full))
         cluster_fail(a->c, "fight/%s: %s", name_of(i), tc_error_name(r));
     fight_check(f, i, 0, 1);
 }

@@ -154,29 +154,8 @@ static void fault_pause(struct nemesis *n)
     if (!sim_node_alive(node) || sim_node_paused(node))
         return;
     sim_node_pause(node, true);
-    if (client_at(n, i))
-        client_disturb(client_at(n, i), true);
     n->resume_at[i] = some(n, 20, sim_below(&n->rng, 4) ? 1000 : 12000);
     cluster_log(n->c, "%s stopped", sim_node_host(node));
-}
-
-/* Clients that any cut touches may lose their sessions. */
-static void disturb_clients(struct nemesis *n, bool on, const bool *side)
-{
-    for (unsigned i = 0; i < n->c->opt.n_client; i++) {
-        unsigned at = n->c->opt.n_meta + n->c->opt.n_store + i;
-
-        if (!n->resume_at[at] && !cut_has(n, &n->c->clients[i]))
-            client_disturb(&n->c->clients[i], on && side);
-    }
-}
-
-void nemesis_disturbed_no_more(struct nemesis *n, struct client *cl)
-{
-    unsigned at = n->c->opt.n_meta + n->c->opt.n_store + cl->index;
-
-    if (!n->heal_at && !n->resume_at[at] && !cut_has(n, cl))
-        client_disturb(cl, false);
 }
 
 static void fault_partition(struct nemesis *n)
@@ -192,7 +171,6 @@ static void fault_partition(struct nemesis *n)
         for (unsigned k = 0; k < n->n_nodes; k++)
             if (side[i] != side[k] && (side[i] || back))
                 sim_net_cut(n->c->s, cluster_node(n->c, i), cluster_node(n->c, k), true);
-    disturb_clients(n, true, side);
     n->heal_at = some(n, 50, sim_below(&n->rng, 3) ? 2000 : 10000);
     cluster_log(n->c, "partition: %s, %s", back ? "both ways" : "one way", alone ? sim_node_host(cluster_node(n->c, who)) : "split");
 }
@@ -312,8 +290,6 @@ static void nemesis_mend(struct nemesis *n, bool all)
         if (n->resume_at[i] && (all || n->resume_at[i] <= now)) {
             n->resume_at[i] = 0;
             sim_node_pause(node, false);
-            if (client_at(n, i))
-                nemesis_disturbed_no_more(n, client_at(n, i));
             cluster_log(n->c, "%s goes on", sim_node_host(node));
         }
         if (member_at(n, i) && member_at(n, i)->stopped && sim_node_alive(node)) {
@@ -331,7 +307,6 @@ static void nemesis_mend(struct nemesis *n, bool all)
     if (n->heal_at && (all || n->heal_at <= now)) {
         n->heal_at = 0;
         sim_net_heal(n->c->s);
-        disturb_clients(n, false, NULL);
         cluster_log(n->c, "partition healed");
     }
     if (n->calm_at && (all || n->calm_at <= now))

@@ -2,7 +2,7 @@
 /*
  * One client at a time is cut off for about as long as its session lives: from all servers, or from the members alone, so
  * that it goes on writing to stores when it is long dead; both ways, or so that it is heard and hears nothing. From a
- * stream of its own; partitions (nemesis.c) come and go beside it.
+ * stream of its own; partitions (nemesis.c) come and go beside it. A workload can ask for a cut at the moment that it needs one.
  */
 #include "sim/nemesis_int.h"
 
@@ -24,23 +24,28 @@ static void cut_set(struct nemesis *n, bool on)
     }
 }
 
-static void cut_begin(struct nemesis *n)
+static void cut_begin(struct nemesis *n, struct client *asking)
 {
     struct cut *k = &n->cut;
     uint64_t ttl = n->c->opt.ttl_ms, way = sim_below(&k->rng, 4);
 
-    k->client = &n->c->clients[sim_below(&k->rng, n->c->opt.n_client)];
+    k->client = asking ? asking : &n->c->clients[sim_below(&k->rng, n->c->opt.n_client)];
+    k->client->cut_off = true;
     k->stores = sim_below(&k->rng, 2);
     k->from = way != 0;
     k->to = way != 1;
-    k->until = sim_now(n->c->s) + (ttl / 2 + sim_below(&k->rng, 2 * ttl)) * NS_PER_MS;
+    k->until = sim_now(n->c->s) + (asking ? 2000 + sim_below(&k->rng, 1500) : ttl / 2 + sim_below(&k->rng, 2 * ttl)) * NS_PER_MS;
     cluster_log(n->c, "client %u is cut off from %s, %s", k->client->index, k->stores ? "all" : "the members",
                 way == 0 ? "hears nothing" : way == 1 ? "is not heard" : "both ways");
 }
 
-bool cut_has(const struct nemesis *n, const struct client *cl)
+static struct client *asking_client(struct cluster *c)
 {
-    return n->cut.client == cl;
+    for (struct client *cl = c->clients; cl < c->clients + c->opt.n_client; cl++) {
+        if (cl->wants_cut)
+            return cl;
+    }
+    return NULL;
 }
 
 void cut_tick(struct nemesis *n)
@@ -50,17 +55,15 @@ void cut_tick(struct nemesis *n)
     if (!(n->c->opt.faults & FAULT_CUT) || !n->c->opt.n_client)
         return;
     if (!k->client) {
-        if (!n->until || sim_below(&k->rng, n->c->opt.cut))
+        if (!n->until || (!asking_client(n->c) && sim_below(&k->rng, n->c->opt.cut)))
             return;
-        cut_begin(n);
+        cut_begin(n, asking_client(n->c));
     }
     if (n->until && sim_now(n->c->s) < k->until) {
         cut_set(n, true); /* again and again: partitions heal all ways */
-        if (sim_node_alive(k->client->node))
-            client_disturb(k->client, true);
         return;
     }
     cut_set(n, false);
     cluster_log(n->c, "client %u is cut off no more", k->client->index);
-    nemesis_disturbed_no_more(n, TAKE(k->client));
+    TAKE(k->client)->cut_off = false;
 }

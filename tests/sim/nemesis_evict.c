@@ -5,7 +5,7 @@
  */
 #include "client/inodes/inodes.h"
 #include "common/env/takeover_memory.h"
-#include "sim/actor.h"
+#include "sim/excuses.h"
 #include "sim/nemesis_int.h"
 
 static void strike(struct nemesis *n)
@@ -29,8 +29,7 @@ static void mount_again(struct nemesis *n)
         nemesis_kill(n, node);
     if (cl->keep) {
         takeover_mem_close(TAKE(cl->keep));
-        cl->deaths++;
-        client_life_lost(cl, "evicted");
+        client_died(cl, "evicted");
     }
     cl->doomed = false;
     actors_killed(cl);
@@ -48,7 +47,7 @@ void evict_tick(struct nemesis *n)
             strike(n);
         return;
     }
-    c->lives[cl->life].disturbed = true;
+    outage_begin(cl, OUTAGE_EVICTED, 0);
     if (!e->remount_at && cluster_evict(c, e->session) == 0)
         e->remount_at = sim_now(c->s) + sim_below(&e->rng, 1500) * NS_PER_MS;
     if (e->remount_at && cl->tc && cl->deaths == e->deaths && cl->tc->x_list && !cl->tc->x_list->x->doubt && session_valid(&cl->tc->link))

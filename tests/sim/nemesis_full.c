@@ -3,6 +3,7 @@
  * FAULT_FULL: other programs fill the disks of some servers to the last byte, or those of all servers at once as if they shared a disk, and
  * free the space again some seconds later. Sometimes they also take any space that the servers free in the meantime.
  */
+#include "sim/excuses.h"
 #include "sim/nemesis_int.h"
 
 #define DROPPED_NS (10 * NS_PER_S) /* Clients give up on refused writes within this time. */
@@ -24,6 +25,7 @@ static void full_begin(struct nemesis *n)
     f->greedy = sim_below(&f->rng, 4) == 0;
     f->until = sim_now(n->c->s) + (500 + sim_below(&f->rng, 10000)) * NS_PER_MS;
     full_set(n, true);
+    n->c->disks_were_full = true;
     cluster_log(n->c, "others fill disks: %x%s", f->nodes, f->greedy ? ", again and again" : "");
 }
 
@@ -31,7 +33,7 @@ static void full_begin(struct nemesis *n)
 static void full_may_lose(struct nemesis *n)
 {
     for (unsigned i = 0; i < n->c->opt.n_client; i++)
-        n->c->lives[n->c->clients[i].life].disturbed = true;
+        outage_begin(&n->c->clients[i], OUTAGE_FULL, 100 * NS_PER_MS); /* until after the next tick */
 }
 
 void full_tick(struct nemesis *n)
@@ -40,13 +42,12 @@ void full_tick(struct nemesis *n)
 
     if (!(n->c->opt.faults & FAULT_FULL))
         return;
+    if (!f->nodes && n->until && sim_below(&f->rng, (uint64_t)n->c->opt.strike * 8) == 0)
+        full_begin(n);
     if (f->nodes || (f->over_at && sim_now(n->c->s) < f->over_at + DROPPED_NS))
         full_may_lose(n);
-    if (!f->nodes) {
-        if (n->until && sim_below(&f->rng, (uint64_t)n->c->opt.strike * 8) == 0)
-            full_begin(n);
+    if (!f->nodes)
         return;
-    }
     if (n->until && sim_now(n->c->s) < f->until) {
         if (f->greedy && sim_below(&f->rng, 10) == 0)
             full_set(n, true);

@@ -105,12 +105,8 @@ struct nemesis {
 void nemesis_kill(struct nemesis *n, unsigned i);
 unsigned nemesis_node_of(struct nemesis *n, const struct member *m);
 
-/* @cl is cut off or stopped no more by the one that says so; perhaps by another. */
-void nemesis_disturbed_no_more(struct nemesis *n, struct client *cl);
-
 void full_tick(struct nemesis *n);
 void cut_tick(struct nemesis *n);
-bool cut_has(const struct nemesis *n, const struct client *cl);
 void evict_tick(struct nemesis *n);
 void host_tick(struct nemesis *n);
 void hurt_tick(struct nemesis *n);

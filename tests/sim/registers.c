@@ -145,6 +145,7 @@ static void do_write(struct actor *a, struct shared *s, struct handle *h, uint32
         cell_fill(s, i, s->w[op].value, data + (size_t)(i - c0) * CELL);
     r = a_write(a, h->f, data, (size_t)(c1 - c0) * CELL, s->base + (uint64_t)c0 * CELL, false);
     free(data);
+    h->opened = r ? sim_now(a->c->s) : h->opened;
     if (r == 0)
         s->w[op].resp = sim_now(a->c->s);
     else if (!outcome_unknown(a, r, "write"))
@@ -178,6 +179,7 @@ static void do_read(struct actor *a, struct shared *s, struct handle *h, uint32_
     int r = a_read(a, h->f, s->base + (uint64_t)c0 * CELL, (size_t)(c1 - c0) * CELL);
 
     if (r) {
+        h->opened = sim_now(a->c->s);
         if (!outcome_unknown(a, r, "read"))
             cluster_fail(a->c, "%s: read failed: %s", s->name, tc_error_name(r));
         return;
@@ -203,13 +205,14 @@ static void do_sync(struct actor *a, struct shared *s, struct handle *h)
     int r = a_fsync(a, h->f);
 
     if (r) {
+        h->opened = sim_now(a->c->s);
         if (!outcome_unknown(a, r, "fsync"))
             cluster_fail(a->c, "%s: fsync failed: %s", s->name, tc_error_name(r));
         return;
     }
     for (uint32_t i = 0; i < s->n_w; i++)
-        if (s->w[i].life == life && s->w[i].resp <= inv &&
-            (s->w[i].inv >= h->opened || !life_may_lose(s->c, life))) /* what was lost before is told to nobody */
+        if (life_same_process(s->c, s->w[i].life, life) && s->w[i].resp <= inv &&
+            (s->w[i].inv >= h->opened || !life_may_lose(s->c, s->w[i].life))) /* what was lost before is told to nobody */
             s->w[i].synced = MIN(s->w[i].synced, sim_now(a->c->s));
 }
 
@@ -329,7 +332,7 @@ static uint32_t cell_zones(struct shared *s, uint32_t cell, struct zone *z)
             }
             if (pass == 0 && at->dropped && !life_same_process(s->c, at->w->life, r->life))
                 at->dropped = false; /* another saw it: it counts */
-            if (pass == 1 && at->late && !at->dropped && r->life == at->w->life && r->inv < at->w->synced)
+            if (pass == 1 && at->late && !at->dropped && life_same_process(s->c, r->life, at->w->life) && r->inv < at->w->synced)
                 continue; /* perhaps before it was lost */
             if (pass == 1) {
                 at->first_end = MIN(at->first_end, r->resp);

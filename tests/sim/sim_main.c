@@ -20,6 +20,7 @@
 #include "sim/check_backups.h"
 #include "sim/check_client.h"
 #include "sim/check_digests.h"
+#include "sim/check_sessions.h"
 #include "sim/checks.h"
 #include "sim/command_line.h"
 #include "sim/coverage.h"
@@ -267,7 +268,9 @@ static bool run_one(void)
         if (!c->failed)
             check_members(c);
     } else if (start(c) && (!opt.n_client || workload_setup(w)) && stripe_work_start(c, n)) {
+        workload_lead_in(w);
         end = sim_now(c->s) + opt.duration_ns;
+        check_sessions(c, opt.faults ? end : 0);
         workload_start(w);
         nemesis_start(n, end);
         keyring_start(c);
@@ -282,7 +285,7 @@ static bool run_one(void)
             workload_say_who_waits(c, "after the faults");
         for (unsigned i = 0, files = workload_files(w, inos); i < files; i++)
             checks_add_file(k, inos[i], 2);
-        if (!c->failed && await_redundancy(c) && keyring_verify(c) && workload_verify(w) && (!opt.n_store || checks_replicas(k)) && check_redundancy(c, w) &&
+        if (check_sessions_settle(c) && await_redundancy(c) && keyring_verify(c) && workload_verify(w) && (!opt.n_store || checks_replicas(k)) && check_redundancy(c, w) &&
             (opt.faults & FAULT_ERASE)) {
             if (opt.n_store > opt.w && sim_below(sim_rng(c->s), 2))
                 lose_store_disk(c, w);
@@ -295,6 +298,8 @@ static bool run_one(void)
     if (c->stripes && !c->failed)
         verify_stripes(c, w);
     check_digests(c);
+    if (!opt.restores && opt.n_store && !c->failed)
+        check_access(c);
     ok = !c->failed;
     for (unsigned i = 0; !ok && i < opt.n_client; i++) {
         char *json = c->clients[i].tc ? tc_client_stats(c->clients[i].tc) : NULL;

@@ -3,8 +3,9 @@
  * Turn-taking files: one actor at a time works on such a file, on whatever client, and the model knows every byte.
  *
  * images[0] is what is settled; each later one is the state after one more operation of the same life, not synced
- * yet. A reader must find the last one, unless the writer's life may have ended: then the size is
- * that of some image, and each block is as in some image (what was not synced goes block by block).
+ * yet. A reader must find the last one, unless the writer has died or has had an outage (excuses.h): then the size is
+ * that of some image, and each block is as in some image (what was not synced goes block by block). The writer itself finds
+ * the last one even after a revocation, unless another client has changed the file (PROTOCOL 3.8).
  *
  * With --clones the file is cloned now and then: that copy stays as it is, until it is removed. And the file is cut to nothing, and
  * becomes a clone of one of its copies.
@@ -21,6 +22,7 @@ enum { WINDOW = 128 << 10, IMAGES_MAX = 24, COPIES_MAX = 3 };
 struct image {
     uint32_t size; /* behind base */
     uint8_t *bytes; /* WINDOW, zero behind size */
+    bool recorded;  /* It is among the states of its file. */
 };
 
 struct turns {
@@ -36,8 +38,12 @@ struct turns {
     uint64_t ghost_until; /* a truncate of a dead client may be done until then: nobody works here */
     bool unread;    /* the next to come must read it all before anything else */
     bool view;      /* it is as a snapshot has it, and stays so: */
-    bool loose;     /* until it is read, some of what was not synced may be missing there, */
-    bool unknown;   /* or anything, for somebody was at work */
+    bool loose;     /* until it is read, some of what was not synced may be missing there */
+    bool contested; /* Another client has changed it since images[1..] were written. */
+    bool recording, truncating;
+    uint32_t new_size; /* while truncating */
+    struct image *states; /* while a snapshot was made and somebody was at work; a view has them until it is read */
+    uint32_t n_states;
     uint64_t dir;
     struct turns *copies[COPIES_MAX]; /* as views; NULL: none */
     unsigned copies_made;
@@ -55,6 +61,30 @@ struct turns *turns_new(struct cluster *c, const char *name, uint64_t base)
     return t;
 }
 
+static void states_drop(struct turns *t)
+{
+    while (t->n_states)
+        free(t->states[--t->n_states].bytes);
+    free(TAKE(t->states));
+}
+
+static struct image *state_add(struct turns *t, const struct image *i)
+{
+    t->states = tc_realloc(t->states, (t->n_states + 1) * sizeof *t->states);
+    t->states[t->n_states] = (struct image){.size = i->size, .bytes = memcpy(tc_malloc(WINDOW), i->bytes, WINDOW)};
+    return &t->states[t->n_states++];
+}
+
+/* Is called before each call that may bring the file into one of its images. */
+static void record(struct turns *t)
+{
+    for (struct image *i = t->images; t->recording && i < t->images + t->n_images; i++) {
+        if (!i->recorded)
+            (void)state_add(t, i);
+        i->recorded = true;
+    }
+}
+
 void turns_free(struct turns *t)
 {
     if (!t)
@@ -63,6 +93,7 @@ void turns_free(struct turns *t)
         free(t->images[i].bytes);
     for (unsigned i = 0; i < COPIES_MAX; i++)
         turns_free(t->copies[i]);
+    states_drop(t);
     free(t);
 }
 
@@ -84,7 +115,11 @@ struct turns *turns_view(struct turns *t, const struct view *v, bool held)
     struct turns *r = tc_calloc(1, sizeof *r);
 
     *r = (struct turns){.c = t->c, .ino = ino_in_view(v, t->ino), .base = t->base, .n_images = held ? t->n_images : 1, .life = t->life,
-                        .view = true, .loose = t->uncertain || life_may_lose(t->c, t->life), .unknown = !held};
+                        .view = true, .loose = t->uncertain || life_may_lose(t->c, t->life)};
+    record(t);
+    r->states = TAKE(t->states);
+    r->n_states = t->n_states;
+    t->n_states = 0;
     snprintf(r->name, sizeof r->name, "%.16s@%.11s", t->name, v->name);
     for (uint32_t i = 0; i < r->n_images; i++) {
         r->images[i] = t->images[i];
@@ -124,6 +159,7 @@ static struct image *push(struct turns *t)
     ASSERT(t->n_images < IMAGES_MAX);
     i = &t->images[t->n_images++];
     i->size = i[-1].size;
+    i->recorded = false;
     i->bytes = tc_malloc(WINDOW);
     memcpy(i->bytes, i[-1].bytes, WINDOW);
     return i;
@@ -138,7 +174,9 @@ static void settle(struct turns *t)
         free(t->images[i].bytes);
     t->images[0] = keep;
     t->n_images = 1;
-    t->uncertain = t->held = t->loose = t->unknown = false;
+    t->uncertain = t->held = t->loose = t->contested = false;
+    if (t->view)
+        states_drop(t);
 }
 
 static void cut(struct image *i, uint32_t size)
@@ -146,23 +184,56 @@ static void cut(struct image *i, uint32_t size)
     if (size < i->size)
         memset(i->bytes + size, 0, WINDOW - size);
     i->size = size;
+    i->recorded = false;
+}
+
+/* The truncate in flight may take effect before it returns. */
+static void record_truncate(struct turns *t)
+{
+    record(t);
+    if (t->recording && t->truncating)
+        cut(state_add(t, last(t)), t->new_size);
+}
+
+void turns_record(struct turns *t, bool on)
+{
+    states_drop(t);
+    t->recording = on;
+    for (uint32_t i = 0; i < t->n_images; i++)
+        t->images[i].recorded = false;
+    record_truncate(t);
 }
 
 /* Does what was read agree with a loss of unsynced operations? */
-static bool explained(struct turns *t, const uint8_t *data, uint32_t size)
+static bool explained(const struct image *images, uint32_t n_images, const uint8_t *data, uint32_t size)
 {
     bool ok = false;
 
-    for (uint32_t i = 0; i < t->n_images; i++)
-        ok |= t->images[i].size == size;
+    for (uint32_t i = 0; i < n_images; i++)
+        ok |= images[i].size == size;
     for (uint32_t at = 0; ok && at < size; at += BLOCK_SIZE) {
         uint32_t n = MIN(BLOCK_SIZE, size - at);
 
         ok = false;
-        for (uint32_t i = 0; i < t->n_images && !ok; i++)
-            ok = memcmp(t->images[i].bytes + at, data + at, n) == 0;
+        for (uint32_t i = 0; i < n_images && !ok; i++)
+            ok = memcmp(images[i].bytes + at, data + at, n) == 0;
     }
     return ok;
+}
+
+/* Whether the writer itself may miss what it has not synced. */
+static bool writer_may_lose(const struct turns *t)
+{
+    return t->contested || (t->c->lives[t->life].outage & OUTAGE_DISCARDS);
+}
+
+/* Whether another process has retained data for this file, which it may still flush (PROTOCOL 3.8). */
+static bool data_may_come(const struct actor *a, const struct turns *t)
+{
+    const struct life *l = &a->c->lives[t->life];
+
+    return !t->view && t->n_images > 1 && !t->contested && !life_same_process(a->c, a->cl->life, t->life) && l->outage &&
+           a->c->clients[l->client].deaths == l->process;
 }
 
 static void mismatch(struct turns *t, struct actor *a, uint32_t size, const char *what)
@@ -183,7 +254,7 @@ static void mismatch(struct turns *t, struct actor *a, uint32_t size, const char
 /* Read all of it and compare; what was found is the truth from now on. False: no answer, or failed. */
 static bool read_all(struct actor *a, struct turns *t, struct handle *h)
 {
-    bool other = !life_same_process(a->c, a->cl->life, t->life), loose;
+    bool other = !life_same_process(a->c, a->cl->life, t->life), loose, busy;
     uint32_t size, life = a->cl->life;
     int r = a_read(a, h->f, t->base, WINDOW + 1);
 
@@ -193,29 +264,31 @@ static bool read_all(struct actor *a, struct turns *t, struct handle *h)
         return false;
     }
     size = (uint32_t)a->len;
-    /* The client itself, too, may find what it had not synced gone: expired, with no file open to be told. */
-    loose = t->view ? t->loose : ((other || a->cl->keep) && t->uncertain) || life_may_lose(a->c, t->life);
-    if (size == last(t)->size && memcmp(a->data, last(t)->bytes, size) == 0) {
+    busy = t->view && t->n_states;
+    loose = t->view ? t->loose : t->uncertain || (other ? life_may_lose(a->c, t->life) : writer_may_lose(t));
+    if (data_may_come(a, t) && explained(t->images, t->n_images, a->data, size))
+        return false; /* This read has caused the revocation, so nothing is settled yet. */
+    if (!busy && size == last(t)->size && memcmp(a->data, last(t)->bytes, size) == 0) {
         if (other || t->view)
             settle(t);
-    } else if (t->unknown || (loose && explained(t, a->data, size))) {
+    } else if (busy ? explained(t->states, t->n_states, a->data, size) : loose && explained(t->images, t->n_images, a->data, size)) {
         struct image *i = last(t);
 
         memset(i->bytes, 0, WINDOW);
         memcpy(i->bytes, a->data, size);
         i->size = size;
+        i->recorded = false;
         settle(t);
     } else {
-        mismatch(t, a, size, loose ? "no loss explains it" : "wrong");
+        mismatch(t, a, size, busy ? "no state during the snapshot explains it" : loose ? "no loss explains it" : "wrong");
         return false;
     }
-    if (other)
-        t->life = life;
+    t->life = life;
     t->unread = false;
     return true;
 }
 
-/* The session ended while the write waited: what was not synced before may be gone, and this was written behind it. */
+/* The disks filled up while the write waited: what was not synced before may be gone, and this was written behind it. */
 static void wrote_after_loss(struct turns *t, uint32_t off, uint32_t len)
 {
     uint32_t whole = t->n_images - 1, end = whole;
@@ -243,6 +316,7 @@ static void write_at(struct actor *a, struct turns *t, struct handle *h, uint32_
         *p = (uint8_t)(1 + sim_below(&rng, 255));
     a->rng = rng;
     i->size = MAX(i->size, off + len);
+    record(t);
     r = a_write(a, h->f, i->bytes + off, len, t->base + off, append);
     if (r) {
         t->uncertain = true;
@@ -252,7 +326,7 @@ static void write_at(struct actor *a, struct turns *t, struct handle *h, uint32_
         cluster_fail(a->c, "%s: append went to %" PRIu64 ", the end was at %" PRIu64, t->name, a->off, t->base + off);
     } else if (a->len != len) {
         cluster_fail(a->c, "%s: short write", t->name);
-    } else if (life_may_lose(a->c, t->life)) {
+    } else if (writer_may_lose(t)) {
         wrote_after_loss(t, off, len);
     }
 }
@@ -291,7 +365,11 @@ static int truncate_to(struct actor *a, struct turns *t, uint32_t size)
 {
     int r;
 
+    t->truncating = true;
+    t->new_size = size;
+    record_truncate(t);
     r = a_truncate(a, t->ino, t->base + size);
+    t->truncating = false;
     t->held = t->held || t->base + size == 0;
     if (r == 0 && t->held && t->n_images < IMAGES_MAX) {
         cut(push(t), size);
@@ -336,12 +414,10 @@ static bool same_life(struct actor *a, struct turns *t, const struct handle *h)
  * an end. False: no answer. */
 static bool late_data_closed(struct actor *a, struct turns *t)
 {
-    const struct life *l = &a->c->lives[t->life];
-
-    if (t->n_images == 1 || life_same_process(a->c, a->cl->life, t->life) || !life_may_lose(a->c, t->life) ||
-        a->c->clients[l->client].deaths != l->process)
+    if (!data_may_come(a, t))
         return true;
-    return truncate_to(a, t, (uint32_t)sim_below(&a->rng, WINDOW)) == 0;
+    t->contested = truncate_to(a, t, (uint32_t)sim_below(&a->rng, WINDOW)) == 0;
+    return t->contested;
 }
 
 /* Truncates to ever larger sizes, each below what was written: the horizon fills up (PROTOCOL 5.1). */
@@ -376,7 +452,7 @@ static void do_stat(struct actor *a, struct turns *t)
             cluster_fail(a->c, "%s: getattr failed: %s", t->name, tc_error_name(r));
         return;
     }
-    if (t->uncertain || life_may_lose(a->c, t->life))
+    if (t->uncertain || (life_same_process(a->c, a->cl->life, t->life) ? writer_may_lose(t) : life_may_lose(a->c, t->life)))
         return;
     if (a->size != t->base + last(t)->size)
         cluster_fail(a->c, "%s: client %u sees size %" PRIu64 ", expected %" PRIu64 " (writer: client %u)", t->name,
@@ -437,6 +513,7 @@ static void copy_back(struct actor *a, struct turns *t, struct handle *h, struct
     i = push(t);
     i->size = last(copy)->size;
     memcpy(i->bytes, last(copy)->bytes, WINDOW);
+    record(t);
     r = a->cl->kills == h->kills ? a_clone(a, h->f, from.f, 0, UINT32_MAX) : ACTOR_KILLED;
     handle_close(a, &from);
     if (r == 0)

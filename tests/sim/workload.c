@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which actor does what, and what an error means. */
+/* Which actor does what. */
 #include "sim/workload.h"
 #include "sim/nemesis.h"
 
@@ -32,37 +32,6 @@ int handle_open(struct actor *a, struct handle *h, uint64_t ino, uint32_t flags)
 void handle_close(struct actor *a, struct handle *h)
 {
     a_release(a, h->f, h->kills);
-}
-
-bool outcome_unknown(struct actor *a, int status, const char *what)
-{
-    struct cluster *c = a->c;
-    char why[64];
-
-    switch (status) {
-    case ACTOR_KILLED:
-        return true;
-    case -TC_E_NOSPC: /* some of what this client had not synced was dropped */
-        if (!(c->opt.faults & FAULT_FULL))
-            return false;
-        c->lives[a->cl->life].disturbed = true;
-        /* fall through */
-    case -TC_E_SESSION_EXPIRED:
-    case -TC_E_SESSION_UNKNOWN:
-    case -TC_E_FENCED:
-    case -TC_E_IO:
-    case -TC_E_LEASE_LOST:
-        if (!life_may_lose(c, a->cl->life) && !c->lives[a->cl->life].told) {
-            cluster_fail(c, "%s on client %u: %s, though it was never cut off", what, a->cl->index, tc_error_name(status));
-            return true;
-        }
-        snprintf(why, sizeof why, "%s: %s", what, tc_error_name(status));
-        client_life_lost(a->cl, why);
-        c->lives[a->cl->life].told = true; /* what was open then reports it, too: once per file */
-        return true;
-    default:
-        return false;
-    }
 }
 
 struct workload *workload_new(struct cluster *c)
@@ -249,6 +218,14 @@ static void scans_main(struct actor *a)
         scans_turn(a, w->scans, a->index % 2);
 }
 
+void workload_lead_in(struct workload *w)
+{
+    if (!(w->c->opt.work & WORK_WALKS))
+        return;
+    w->walks = walks_start(w->c);
+    cluster_run_until(w->c, sim_now(w->c->s) + 5 * NS_PER_S);
+}
+
 void workload_start(struct workload *w)
 {
     for (unsigned i = 0; w->scans && i < 2 * w->c->opt.n_client; i++)
@@ -258,8 +235,6 @@ void workload_start(struct workload *w)
             actor_new(&w->c->clients[i], work_main, w);
     for (unsigned i = 0; w->m.trees && i < w->c->opt.n_client; i++) /* last: the others draw what they do without */
         actor_new(&w->c->clients[i], past_main, w);
-    if (w->c->opt.work & WORK_WALKS)
-        w->walks = walks_start(w->c);
 }
 
 static void verify_main(struct actor *a)

@@ -16,10 +16,10 @@
  */
 #pragma once
 
-#include "sim/actor.h"
+#include "sim/excuses.h"
 
 enum work { WORK_SHARED = 1, WORK_TURNS = 2, WORK_NAMES = 4, WORK_FIGHT = 8, WORK_USUAL = 15, WORK_LOCKS = 16, WORK_ALL = 31,
-            WORK_SCANS = 32, WORK_WALKS = 64 /* These have actors of their own. */ };
+            WORK_SCANS = 32, WORK_WALKS = 64, WORK_OUTAGES = 128, WORK_QUOTA = 256 /* These have actors of their own. */ };
 
 enum { SHARED_FILES = 3, TURN_FILES = 4, NAME_TREES = 3, FIGHT_NAMES = 4, CELL = 1024 };
 
@@ -31,6 +31,8 @@ void workload_free(struct workload *w);
 bool workload_setup(struct workload *w);
 /* The inodes of its files; the number. */
 unsigned workload_files(struct workload *w, uint64_t ret_inos[SHARED_FILES + TURN_FILES]);
+/* Walks need trees that are some seconds old, so this starts them and lets that time pass before the faults. */
+void workload_lead_in(struct workload *w);
 /* Start the actors; they end when cluster.stopping is set. */
 void workload_start(struct workload *w);
 bool workload_ended(struct cluster *c);
@@ -39,17 +41,11 @@ void workload_say_who_waits(struct cluster *c, const char *phase);
 /* After everything settled: read all back, on every client, and judge the histories. */
 bool workload_verify(struct workload *w);
 
-/*
- * An operation failed with @status. True: its outcome is unknown, and the client's life has ended with it. False:
- * it is a plain answer. An error that nothing explains fails the run.
- */
-bool outcome_unknown(struct actor *a, int status, const char *what);
-
 /* An open file, valid for the client's present process. */
 struct handle {
     struct tc_file *f;
     uint64_t kills;
-    uint64_t opened; /* true time: a loss after it is told here, one before it is not */
+    uint64_t opened; /* true time of the open or of the last error: a loss after it is told here, one before it is not */
 };
 int handle_open(struct actor *a, struct handle *h, uint64_t ino, uint32_t flags);
 void handle_close(struct actor *a, struct handle *h);
@@ -87,7 +83,9 @@ uint64_t turns_ino(const struct turns *t);
 /* Nobody works on it until it is let go; false: somebody does now. */
 bool turns_hold(struct turns *t);
 void turns_let_go(struct turns *t);
-/* As @v has it: only to be verified. @held: since before the snapshot was asked for. Else what is read first counts. */
+/* While this is on, it records each state that the file passes through, because a snapshot is being made. */
+void turns_record(struct turns *t, bool on);
+/* As @v has it: only to be verified. @held: since before the snapshot was asked for. Otherwise it was recorded since then. */
 struct turns *turns_view(struct turns *t, const struct view *v, bool held);
 
 /* names.c */

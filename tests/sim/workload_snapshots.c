@@ -13,7 +13,6 @@
 #include <stdio.h>
 
 #include "common/wire/schema.h"
-#include "sim/nemesis.h"
 #include "sim/workload.h"
 
 enum { SHOTS_MAX = 4 };
@@ -89,9 +88,11 @@ static void hold(struct actor *a, const struct models *m, struct held *h)
 static void let_go(const struct models *m, const struct held *h)
 {
     trees_let_go(m->trees);
-    for (unsigned i = 0; i < TURN_FILES; i++)
+    for (unsigned i = 0; i < TURN_FILES && m->turns[i]; i++) {
+        turns_record(m->turns[i], false);
         if (h->turns[i])
             turns_let_go(m->turns[i]);
+    }
     for (unsigned i = 0; i < NAME_TREES; i++)
         if (h->names[i])
             names_let_go(m->names[i]);
@@ -114,7 +115,7 @@ static void shot_add(struct shots *s, const struct view *v, const struct held *h
 /* A snapshot may be refused because a client did not return its write lease, or because the disks are full. */
 static bool refused(struct cluster *c, int r)
 {
-    return r == -TC_E_BUSY || (r == -TC_E_NOSPC && (c->opt.faults & FAULT_FULL));
+    return r == -TC_E_BUSY || (r == -TC_E_NOSPC && c->disks_were_full);
 }
 
 /* Only half of the period is certain, because the lock horizon and the servers' clocks may run fast. */
@@ -138,6 +139,8 @@ static void make(struct actor *a, struct shots *s)
 
     snprintf(v.name, sizeof v.name, "s%u", s->names++);
     hold(a, s->m, &h);
+    for (unsigned i = 0; i < TURN_FILES && s->m->turns[i]; i++)
+        turns_record(s->m->turns[i], !h.turns[i]);
     v.begun = sim_now(a->c->s);
     r = a_snapshot(a, s->root, v.name);
     v.root = a->ino;

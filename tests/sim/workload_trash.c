@@ -13,7 +13,6 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "sim/nemesis.h"
 #include "sim/workload.h"
 
 enum { TREES_MAX = 40, FILES_MAX = 5, FILE_BYTES = 5000 };
@@ -180,7 +179,7 @@ void trees_setup(struct actor *a, struct trees *t, uint64_t dir)
 /* While servers' disks are full, the trash is purged early (PROTOCOL 14.5) and nothing can be created. */
 static bool no_room(const struct actor *a, int r)
 {
-    return (a->c->opt.faults & FAULT_FULL) && (r == -TC_E_NOSPC || r == -TC_E_NOENT);
+    return a->c->disks_were_full && (r == -TC_E_NOSPC || r == -TC_E_NOENT);
 }
 
 /* Records the result @r of the operation @what, which should have taken @x to the state @then. */
