@@ -31,6 +31,8 @@
 #include "sim/stripe_oracle.h"
 #include "sim/stripe_work.h"
 #include "sim/workload.h"
+#include "sim/workload_outages.h"
+#include "sim/workload_quota.h"
 
 static struct cluster_options opt;
 
@@ -256,6 +258,8 @@ static bool run_one(void)
     struct workload *w = workload_new(c);
     struct nemesis *n = nemesis_new(c);
     struct checks *k = checks_new(c);
+    struct outages *outages = NULL;
+    struct quota_work *quota = NULL;
     uint64_t end, inos[SHARED_FILES + TURN_FILES];
     bool ok;
 
@@ -268,10 +272,14 @@ static bool run_one(void)
         if (!c->failed)
             check_members(c);
     } else if (start(c) && (!opt.n_client || workload_setup(w)) && stripe_work_start(c, n)) {
+        quota = opt.work & WORK_QUOTA ? quota_work_setup(c) : NULL;
         workload_lead_in(w);
         end = sim_now(c->s) + opt.duration_ns;
         check_sessions(c, opt.faults ? end : 0);
         workload_start(w);
+        outages = opt.work & WORK_OUTAGES ? outages_start(c) : NULL;
+        if (quota)
+            quota_work_start(c, quota);
         nemesis_start(n, end);
         keyring_start(c);
         if (opt.backup_ms)
@@ -327,6 +335,8 @@ static bool run_one(void)
         stripe_oracle_stop(c);
     nemesis_free(n);
     workload_free(w);
+    free(outages);
+    free(quota);
     cluster_free(c);
     checks_free(k);
     return ok;

@@ -37,6 +37,7 @@ static const struct cluster_options defaults = {
 #define FAULTS_AGAINST_REPLICAS ((uint32_t)(FAULT_ROT | FAULT_DAMAGE | FAULT_SYNC | FAULT_MOUNTS))
 
 enum { SWARM_CLIENTS_MAX = 4, SWARM_ACTORS_MAX = 4 };
+enum { OTHER_ACTORS = 12 }; /* per client, for the workloads that have their own, and for the final checks */
 
 static const struct sim_name fault_names[] = {
     {"kill-meta", FAULT_KILL_META}, {"kill-store", FAULT_KILL_STORE}, {"kill-client", FAULT_KILL_CLIENT},
@@ -50,7 +51,8 @@ static const struct sim_name fault_names[] = {
     {"replicas", FAULT_REPLICAS},     {"host", FAULT_HOST},     {"evict", FAULT_EVICT},     {"classes", FAULT_CLASSES}, {0}};
 static const struct sim_name work_names[] = {
     {"shared", WORK_SHARED}, {"turns", WORK_TURNS}, {"names", WORK_NAMES}, {"scans", WORK_SCANS}, {"walks", WORK_WALKS},
-    {"fight", WORK_FIGHT},   {"locks", WORK_LOCKS}, {"all", WORK_ALL},     {"none", 0},           {0}};
+    {"fight", WORK_FIGHT},   {"locks", WORK_LOCKS}, {"quota", WORK_QUOTA}, {"outages", WORK_OUTAGES}, {"all", WORK_ALL},
+    {"none", 0},             {0}};
 
 /* ---- lists of names ------------------------------------------------------------------------------- */
 
@@ -87,6 +89,26 @@ static void swarm_changes(struct cluster_options *o, struct sim_rng *rng)
     o->move = rates[sim_below(rng, ARRAY_SIZE(rates))];
     o->keep_entries = keeps[sim_below(rng, ARRAY_SIZE(keeps))];
     o->cut = rates[sim_below(rng, ARRAY_SIZE(rates))];
+}
+
+/* The client's features are drawn independently, so that any two of them meet within a few dozen seeds. */
+static void swarm_client(struct cluster_options *o)
+{
+    static const uint32_t works[] = {WORK_SCANS, WORK_WALKS, WORK_QUOTA, WORK_OUTAGES};
+    struct sim_rng rng = sim_stream(o->seed, 0x5c2, 0);
+    uint32_t work = 0;
+
+    for (size_t i = 0; i < ARRAY_SIZE(works); i++)
+        work |= sim_below(&rng, 4) ? 0 : works[i];
+    o->outlive |= sim_below(&rng, 4) == 0;
+    o->evict |= sim_below(&rng, 4) == 0;
+    o->distant |= sim_below(&rng, 5) == 0;
+    o->kernel = sim_below(&rng, 3) ? o->kernel : &sim_kernel;
+    o->faults |= sim_below(&rng, 6) ? 0 : FAULT_EVICT;
+    o->faults |= work & WORK_OUTAGES ? FAULT_CUT : 0;
+    o->behind |= sim_below(&rng, 8) > 0 && (work & (WORK_WALKS | WORK_OUTAGES)); /* These two are about asynchronous metadata. */
+    o->relaxed |= sim_below(&rng, 4) > 0 && work; /* This pays for the additional work. */
+    o->work |= work & ~(uint32_t)WORK_OUTAGES;
 }
 
 /*
@@ -143,6 +165,7 @@ static void swarm_draw(struct cluster_options *o)
         o->faults |= FAULT_MOUNTS;
     if (o->seed % 16 == 13)
         o->faults |= FAULT_CLASSES;
+    swarm_client(o);
 }
 
 /* Adds the faults of the command line to those that were drawn. A drawn fault gives way to a named one with which it cannot be combined. */
@@ -190,8 +213,9 @@ void options_print_swarm(const struct cluster_options *o, FILE *f)
             o->move, o->cut, o->keep_entries);
     bits_print(f, "faults=", o->faults, fault_names);
     bits_print(f, " work=", o->work, work_names);
-    fprintf(f, "%s%s%s%s%s\n", o->behind ? " behind" : "", o->keys ? " keys" : "", o->snapshots ? " snapshots" : "",
-            o->trash ? " trash" : "", o->clones ? " clones" : "");
+    fprintf(f, "%s%s%s%s%s%s%s%s%s%s\n", o->behind ? " behind" : "", o->keys ? " keys" : "", o->snapshots ? " snapshots" : "",
+            o->trash ? " trash" : "", o->clones ? " clones" : "", o->outlive ? " outlive" : "", o->kernel ? " kernel" : "",
+            o->evict ? " evict" : "", o->distant ? " distant" : "", o->relaxed ? " relaxed" : "");
 }
 
 /* ---- the command line ----------------------------------------------------------------------------- */
@@ -276,7 +300,7 @@ static void refuse_impossible(const struct run_options *o)
         command_line_refuse("--stores=%u is too few for the replication factor of %u", b->n_store, b->n);
     if (!b->n_client && (b->n_store || b->swarm))
         command_line_refuse("the final checks need a client, so --clients=0 works only with --stores=0 and without --swarm");
-    if (clients * (actors + 2) + 1 > ACTORS_MAX)
+    if (clients * (2 * actors + OTHER_ACTORS) + 4 > ACTORS_MAX)
         command_line_refuse("%u clients with %u actors each are too many", clients, actors);
 }
 

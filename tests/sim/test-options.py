@@ -29,9 +29,9 @@ SETTINGS = {'--metas=2': 'metas', '--stores=6': 'stores', '--clients=5': 'client
 FAULT_OF = {'strike': 'all', 'hurt': 'damage', 'change': 'members', 'move': 'move', 'cut': 'cut'}
 # Each of these must change the trace, with and without the swarm. The value is what both runs need for that.
 # A flag changes nothing in a seed that draws it anyway, so choose other seeds if the swarm's draws change.
-FLAGS = {'--seed=12': '', '--time=2': '', '--lockers': '', '--kernel': '', '--evict': '', '--distant': '', '--behind': '', '--keys': '',
+FLAGS = {'--seed=12': '', '--time=2': '', '--lockers': '', '--kernel': '', '--distant': '', '--behind': '', '--keys': '',
          '--snapshots': '', '--trash': '', '--clones': '', '--backups': '', '--quota': '', '--relaxed': '', '--work=walks': '',
-         '--relay': '--seed=7', '--outlive': '--clients=2 --faults=kill-client --strike=1 --time=3',
+         '--evict': '--seed=7', '--relay': '--seed=7', '--outlive': '--clients=2 --faults=kill-client --strike=1 --time=3',
          '--faults=net': '--strike=1 --faults=clock', '--rules-off=PREVOTE': '--metas=3'}
 # These have tests of their own.
 OTHERS = {'swarm', 'restores', 'runs', 'minutes', 'keep-going', 'expect-failure', 'coverage', 'require-coverage', 'verbose', 'messages',
