@@ -50,6 +50,12 @@ int new_inode_check(const struct make_req *req)
     return name_check(req->name);
 }
 
+/* Some steps visit all links of a file, but none visits all subdirectories of a directory. */
+bool ns_links_exhausted(const struct ns_inode *inode, uint32_t level)
+{
+    return inode->nlink >= (S_ISDIR(inode->mode) && level >= LEVEL_POSIX ? UINT32_MAX : NLINK_MAX);
+}
+
 /* ---- planning ---- */
 
 static void plan_entry(struct ns_plan *plan, enum ns_change_kind kind, enum ns_role inode, enum ns_role dir)
@@ -71,7 +77,7 @@ int ns_create(const struct make_req *req, const struct ns_inode *dir, bool exist
 
     if (exists)
         return req->excl || !S_ISREG(req->mode) ? -TC_E_EXIST : 0;
-    if (S_ISDIR(req->mode) && dir->nlink >= NLINK_MAX)
+    if (S_ISDIR(req->mode) && ns_links_exhausted(dir, plan->level))
         return -TC_E_MLINK;
     *a = (struct ns_inode){.mode = req->mode & (S_IFMT | 07777), .uid = req->uid, .gid = req->gid, .nlink = S_ISDIR(req->mode) ? 2 : 0};
     a->atime = a->mtime = a->ctime = a->btime = plan->now;
@@ -102,7 +108,7 @@ int ns_link(const struct ns_inode *inode, bool exists, struct ns_plan *plan)
         return -TC_E_EXIST;
     if (inode->nlink == 0)
         return -TC_E_NOENT;
-    if (inode->nlink >= NLINK_MAX)
+    if (ns_links_exhausted(inode, plan->level))
         return -TC_E_MLINK;
     plan_entry(plan, NS_ENTRY_ADD, NS_INODE, NS_DIR);
     plan_set(plan, NS_SET_MTIME, NS_DIR);
@@ -130,7 +136,7 @@ int ns_unlink(const struct unlink_req *req, const struct ns_entry *entry, struct
     return 0;
 }
 
-static int check_rename(const struct rename_req *req, const struct ns_entry *from, const struct ns_entry *to)
+static int check_rename(const struct rename_req *req, const struct ns_entry *from, const struct ns_entry *to, uint32_t level)
 {
     bool exchange = req->flags & RENAME_FLAG_EXCHANGE, dir;
     int r = 0;
@@ -150,13 +156,13 @@ static int check_rename(const struct rename_req *req, const struct ns_entry *fro
         return -TC_E_NOENT;
     if (exchange && to->loop)
         return to->loop;
-    return dir && to->dir->nlink >= NLINK_MAX ? -TC_E_MLINK : 0;
+    return dir && ns_links_exhausted(to->dir, level) ? -TC_E_MLINK : 0;
 }
 
 int ns_rename(const struct rename_req *req, const struct ns_entry *from, const struct ns_entry *to, struct ns_plan *plan)
 {
     bool exchange = req->flags & RENAME_FLAG_EXCHANGE;
-    int r = check_rename(req, from, to);
+    int r = check_rename(req, from, to, plan->level);
 
     if (r < 0 || (to->inode && to->inode->ino == from->inode->ino))
         return r;

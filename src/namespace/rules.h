@@ -56,9 +56,10 @@ struct ns_change {
     enum ns_role inode, dir;
 };
 
-/* A plan starts zeroed except for `now`. It stays empty if the operation fails, or succeeds without changing anything. */
+/* A plan starts zeroed except for `now` and `level`. It stays empty if the operation fails, or succeeds without changing anything. */
 struct ns_plan {
-    uint64_t now; /* the time of the operation */
+    uint64_t now;   /* the time of the operation */
+    uint32_t level; /* the cluster's feature level, which ns_create() and ns_rename() need */
     unsigned n;
     struct ns_change changes[6]; /* a rename that replaces or exchanges needs the most */
     struct ns_inode attrs;
@@ -67,6 +68,9 @@ struct ns_plan {
 /* These check a request before any lookup. The operations below expect requests that have passed. */
 int name_check(struct wire_str name);            /* 0, NAMETOOLONG or INVAL */
 int new_inode_check(const struct make_req *req); /* its type, symlink target and name */
+
+/* Whether @inode has as many hard links, or as many subdirectories, as it may have at the feature level @level. */
+bool ns_links_exhausted(const struct ns_inode *inode, uint32_t level);
 
 /* The plan is empty if the request opens the existing file. With @default_acl, the caller applies that ACL in place of the umask. */
 int ns_create(const struct make_req *req, const struct ns_inode *dir, bool exists, bool default_acl, struct ns_plan *plan);

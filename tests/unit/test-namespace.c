@@ -75,6 +75,28 @@ START_TEST(create)
 }
 END_TEST
 
+/* Servers of an earlier release refuse such a subdirectory, so the feature level decides. Hard links stay limited. */
+START_TEST(many_subdirectories)
+{
+    const struct ns_inode from = directory(1, 1, 1), moved = directory(2, 0, 0), linked = file(4, NLINK_MAX);
+
+    for (unsigned n = 0; n < 4; n++) {
+        const struct ns_plan empty = {.now = NOW, .level = n & 1 ? LEVEL_POSIX : LEVEL_POSIX - 1};
+        const uint32_t subdirs = (n & 2 ? UINT32_MAX : NLINK_MAX) - 2;
+        const struct ns_inode dir = directory(3, subdirs, subdirs);
+        const int expected = n == 1 ? 0 : -TC_E_MLINK;
+        struct ns_plan plan = empty;
+
+        ck_assert_int_eq(ns_create(&(struct make_req){.mode = S_IFDIR}, &dir, false, false, &plan), expected);
+        plan = empty;
+        ck_assert_int_eq(ns_rename(&(struct rename_req){0}, &(struct ns_entry){.dir = &from, .inode = &moved},
+                                   &(struct ns_entry){.dir = &dir}, &plan), expected);
+        plan = empty;
+        ck_assert_int_eq(ns_link(&linked, false, &plan), -TC_E_MLINK);
+    }
+}
+END_TEST
+
 START_TEST(hard_link)
 {
     struct ns_inode dir = directory(1, 1, 0), in = file(2, 1), deleted = file(3, 0), full = file(4, NLINK_MAX);
@@ -248,7 +270,7 @@ END_TEST
 
 int main(void)
 {
-    const TTest *const tests[] = {create, hard_link, deletion, rename_errors, rename_counts, attributes, access_acl, table};
+    const TTest *const tests[] = {create, many_subdirectories, hard_link, deletion, rename_errors, rename_counts, attributes, access_acl, table};
     Suite *suite = suite_create("namespace");
     TCase *tc = tcase_create("all");
     SRunner *r;

@@ -155,11 +155,11 @@ static int local_make(struct local_op *h, struct make_req *req)
         return r;
     if (!dir_find(c, d, req->name.p, &there))
         return ASK_LEADER;
-    if (!there && ((d->attr.xattrs && !S_ISLNK(req->mode)) || d->attr.nlink >= NLINK_MAX)) /* there may be a default ACL */
+    if (!there && d->attr.xattrs && !S_ISLNK(req->mode)) /* there may be a default ACL */
         return ASK_LEADER;
     r = ns_create(req, operand(h, NS_DIR, d), there, false, &h->plan);
     if (r < 0)
-        return r;
+        return r == -TC_E_MLINK ? ASK_LEADER : r; /* The feature level may have been raised. */
     h->ino = there ? 0 : writeback_alloc_ino(c);
     if (!h->ino)
         return ASK_LEADER;
@@ -439,6 +439,7 @@ void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema 
         return;
     }
     h.plan.now = session_time(&c->link);
+    h.plan.level = c->link.level;
     h.change = CHANGE_LOCAL | (type == MSG_SETATTR ? writeback_setattr_op(c, req) : writeback_next_op(c));
     status = decide(&h, type, req);
     if (status == ASK_LEADER) {

@@ -72,8 +72,9 @@ enum cluster_level {
     LEVEL_EVIDENCE = 24, /* nothing is discarded without evidence: verified replicas, lost blocks and the expiry horizon */
     LEVEL_BOUNDED = 25, /* every log entry stays within the work budget (PROTOCOL 9.10) */
     LEVEL_CLASSES = 26, /* storage classes, with stubs and compressed stripes (PROTOCOL 23) */
-    LEVEL_NOW = LEVEL_CLASSES,
-    LEVEL_FORMATTED = LEVEL_BOUNDED, /* where a new cluster starts; higher levels wait for their first use */
+    LEVEL_POSIX = 27,   /* subdirectories are not limited like hard links, and a commit of an unchanged mtime leaves the ctime alone */
+    LEVEL_NOW = LEVEL_POSIX,
+    LEVEL_FORMATTED = LEVEL_POSIX,   /* where a new cluster starts; higher levels wait for their first use */
 };
 
 static inline uint64_t ino_share(uint64_t ino)

@@ -193,6 +193,7 @@ int op_make(struct fsm *f, const struct make_req *req, const struct stream_op *b
     res.existed = op.slots[NS_DIR].found;
     if (!res.existed && dir->xattrs > 0 && !S_ISLNK(req->mode))
         (void)row_get(f, key_xattr(dir->ino, wire_str_of(ACL_DEFAULT)), &acl);
+    op.plan.level = fsm_level(f);
     r = ns_create(req, &dir->ns, res.existed, acl.len > 0, &op.plan);
     if (r == 0)
         r = res.existed ? entry_load(f, &op, NS_DIR, NS_INODE) : share_check(f, req);
@@ -339,6 +340,7 @@ static int rename_plan(struct fsm *f, const struct rename_req *req, struct names
         to.loop = check_loop(f, old, dir);
         from.in_trash = guard_trash && trash_contains(f, dir);
     }
+    op->plan.level = fsm_level(f);
     return ns_rename(req, &from, &to, &op->plan);
 }
 

@@ -158,6 +158,8 @@ static bool table_due(struct meta_server *s, bool complete, bool waited)
     int r = complete || waited ? level_ask(s, LEVEL_FORMATTED) : -TC_E_AGAIN;
 
     if (r == -TC_E_VERSION && waited) /* a server of the previous release takes part: start where that release does */
+        r = level_ask(s, LEVEL_BOUNDED);
+    if (r == -TC_E_VERSION && waited)
         r = level_ask(s, LEVEL_SAFEGUARDS);
     if (r == -TC_E_VERSION && waited)
         r = level_ask(s, LEVEL_SCALE);

@@ -370,7 +370,7 @@ static int restore_check(struct fsm *f, const struct trash_req *req, struct rest
         return status;
     if (r->slot.found)
         return -TC_E_EXIST;
-    if ((S_ISDIR(r->in->mode) ? r->to : r->in)->nlink >= NLINK_MAX)
+    if (ns_links_exhausted(&(S_ISDIR(r->in->mode) ? r->to : r->in)->ns, fsm_level(f)))
         return -TC_E_MLINK;
     r->obstacle = obstacle_of(f, r->in, NULL);
     return r->obstacle ? 0 : quota_back(f, r->in, r->to);

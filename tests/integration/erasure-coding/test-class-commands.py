@@ -58,7 +58,6 @@ def without_classes(c, top):
     run(c, 'edit default --disks=any')
     assert 'class default' in run(c, 'list --wait') and 'not paused' in run(c, 'resume')
     assert run(c, 'get ' + top) == 'default (inherited)\n'
-    assert c.status_of('meta-1')['level'] == 25
 
 
 @suite.step

@@ -107,7 +107,7 @@ def main():
 
         for _ in range(2):
             tercet(c, BUILD, 'meta', 'upgrade')
-        assert level(c) == 25 and not is_reminded(c)
+        assert level(c) == 27 and not is_reminded(c)
         assert gateway.ask('POST', '/files/later?restore') == 201 and read_tree(top + '/later') == TREE
         tercet(c, BUILD, 'trash', 'restore', top + '/interrupted')
         assert read_tree(top + '/interrupted') == TREE
