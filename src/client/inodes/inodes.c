@@ -201,6 +201,17 @@ bool x_is_over(const struct inode *i)
     return i->x && i->phase == RECALL_COMMIT && TC_RULE(END_OF_X) && i->x->over;
 }
 
+/* An uncommitted mtime is also the ctime if a write has set it. One that utimes has set is the committed one, or is about to be. */
+static void attr_set_mtime(const struct inode *i, const struct lease_record *rec, struct attr *a)
+{
+    const struct link *l = &i->c->link;
+    uint64_t now = MAX(l->last_time, (uint64_t)((int64_t)env_now(l->env) + l->time_offset));
+
+    a->mtime = rec->mtime;
+    if (rec->mtime != rec->committed_mtime && rec->mtime <= now)
+        a->ctime = MAX(a->ctime, rec->mtime);
+}
+
 void inode_attr(const struct inode *i, struct attr *ret)
 {
     *ret = i->attr;
@@ -210,16 +221,12 @@ void inode_attr(const struct inode *i, struct attr *ret)
     ret->bases.n = 0;
     if (i->saved) {
         ret->size = i->saved->x.rec->size;
-        ret->mtime = i->saved->x.rec->mtime;
-        ret->ctime = MAX(ret->ctime, ret->mtime);
+        attr_set_mtime(i, i->saved->x.rec, ret);
     }
     if (i->x && !x_is_over(i)) {
         ret->size = i->hidden ? MIN(i->x->rec->size, i->shown_size) : i->x->rec->size;
-        if (i->x->rec->meta_dirty) {
-            ret->mtime = i->x->rec->mtime;
-            if (i->x->rec->mtime > ret->ctime)
-                ret->ctime = i->x->rec->mtime;
-        }
+        if (i->x->rec->meta_dirty)
+            attr_set_mtime(i, i->x->rec, ret);
         if (i->x->rec->new_blocks > 0)
             ret->blocks += (uint64_t)i->x->rec->new_blocks;
         else

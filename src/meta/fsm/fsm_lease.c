@@ -270,13 +270,14 @@ static void commit_values(struct fsm *f, struct inode *in, const struct commit_i
     if (it->has_size) {
         uint64_t mtime = mtime_of(f, in, it->mtime);
 
+        if (mtime != in->mtime || fsm_level(f) < LEVEL_POSIX) /* Otherwise it only repeats a time, which utimes may have put anywhere. */
+            in->ctime = MAX(in->ctime, MIN(mtime, f->now));
         in->size = MAX(in->size, it->size); /* within an epoch sizes only grow */
         in->since = MAX(in->since, in->size);
         in->bound = MAX(in->bound, in->size);
         if (mtime &&
             version_above(it->epoch, it->vseq, in)) /* back only from where utimes had put it */
             in->mtime = in->utimes_epoch || time_is_void(f, in->mtime) ? mtime : MAX(in->mtime, mtime);
-        in->ctime = MAX(in->ctime, MIN(mtime, f->now));
     }
     if (it->atime)
         in->atime = MIN(it->atime, f->now);
