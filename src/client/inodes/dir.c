@@ -265,6 +265,14 @@ void dir_drop_pages(struct inode *d)
         page_forget(d->c, d->dir->pages);
 }
 
+void dir_moved(struct inode *d)
+{
+    if (!d->dir)
+        return;
+    dir_drop_pages(d);
+    d->dir->mutations++;
+}
+
 void dir_remove_from_pages(struct inode *d, const char *name)
 {
     struct page_entry *e = NULL;

@@ -167,6 +167,8 @@ void inode_take_attr(struct tc_client *c, struct inode *i, const struct attr *a,
         return;
     if (a->change < i->min_change)
         cacheable = false;
+    if (i->attr_known && a->parent != i->attr.parent)
+        dir_moved(i);
     rollback_note_attr(i, a);
     attr_copy(&i->attr, a);
     i->alone = i->alone && a->nlink == 0;

@@ -725,6 +725,7 @@ void dir_drop_name(struct tc_client *c, struct inode *d, const char *name);
 void dirs_fini(struct tc_client *c);
 void dir_drop(struct tc_client *c, struct inode *d); /* everything cached under its S */
 void dir_drop_pages(struct inode *d);
+void dir_moved(struct inode *d); /* Drops its listing, including one that is being fetched, because ".." may have changed. */
 void dir_remove_from_pages(struct inode *d, const char *name);
 
 /* ---- dirty.c -------------------------------------------------------------------------------------------------------- */

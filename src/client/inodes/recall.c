@@ -101,6 +101,8 @@ static void recall_simple(struct tc_client *c, struct recall *rc)
     bool pages = false;
 
     inode_drop_attr(i);
+    if (rc->kind == RECALL_ATTR)
+        dir_moved(i);
     if (rc->kind == RECALL_ENTRY) {
         dir_drop_name(c, i, rc->name);
         dir_drop_pages(i);
