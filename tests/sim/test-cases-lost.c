@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "client/inodes/inodes.h"
 #include "meta/fsm/fsm_replication.h"
 #include "sim/lost_data.h"
 #include "sim/scene.h"
@@ -117,6 +118,19 @@ static void wait_for_replacement(struct actor *a)
     expect(a, f, 'a', 0, SIZE);
     a_release(a, f, a->cl->kills);
     read_replacement = true;
+}
+
+static bool wrote_replacement;
+
+static void write_to_replacement(struct actor *a)
+{
+    struct tc_file *f = open_file(a);
+
+    ck_assert(fill(a, f, 'b', AT + 10, 10) == 0 && a_fsync(a, f) == 0);
+    expect(a, f, 'a', AT, 10);
+    expect(a, f, 'b', AT + 10, 10);
+    a_release(a, f, a->cl->kills);
+    wrote_replacement = true;
 }
 
 static void write_in_part(struct actor *a)
@@ -264,6 +278,22 @@ START_TEST(a_waiting_read_gives_way_to_a_recall)
 }
 END_TEST
 
+START_TEST(a_waiting_partial_write_gives_way_to_a_recall)
+{
+    uint64_t session;
+
+    begin();
+    store_kill(&s.c->stores[2]);
+    flip(2);
+    launch(1, write_to_replacement);
+    ck_assert(!scene_wait(&s, &wrote_replacement, 3000));
+    session = s.c->clients[1].tc->link.session;
+    run(2, overwrite, 15000);
+    ck_assert(scene_wait(&s, &wrote_replacement, 10000));
+    ck_assert_uint_eq(s.c->clients[1].tc->link.session, session);
+}
+END_TEST
+
 START_TEST(truncation_masks_the_loss)
 {
     begin();
@@ -366,7 +396,7 @@ int main(void)
 {
     const TTest *const tests[] = {reads_fail_at_once, reads_wait_for_a_silent_replica, truncation_masks_the_loss, snapshots_and_clones,
                                   dead_writer, dead_writer_and_lost_versions, truncation_clears_lost_versions, replication_changes,
-                                  a_waiting_read_gives_way_to_a_recall};
+                                  a_waiting_read_gives_way_to_a_recall, a_waiting_partial_write_gives_way_to_a_recall};
 
     return cases_run("lost", tests, ARRAY_SIZE(tests));
 }

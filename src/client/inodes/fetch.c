@@ -276,6 +276,8 @@ void block_fetch(struct tc_call *call, struct inode *i, uint64_t block)
         call_finish(call, -TC_E_DAMAGED);
         return;
     }
+    if (writer_gives_way(call))
+        return;
     call_wait(call, &i->fetch_wq);
     if (i->fetching)
         return;

@@ -18,6 +18,7 @@ struct inode_recall {
     bool unasked;                                      /* The client is releasing the lease on its own initiative. */
     bool evicting;                                     /* That release is for evict.c, and ends the whole lease. */
     bool yields;                                       /* That release is for a client that is about to write, and does the same. */
+    bool overdue;                                      /* Writers have delayed it for too long, and must not wait under the lease. */
     bool stepping;                                     /* inside recall_progress() */
 };
 

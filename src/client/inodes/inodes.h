@@ -713,6 +713,8 @@ void reader_enter(struct tc_call *call);
 void writer_enter(struct tc_call *call);
 void reader_leave(struct tc_call *call); /* as call_kind.leave */
 void writer_leave(struct tc_call *call);
+/* Precedes a writer's wait for storage nodes. Returns true if it has left the lease to an overdue recall, and waits for the next one. */
+bool writer_gives_way(struct tc_call *call);
 
 /* ---- dir.c ---------------------------------------------------------------------------------------------------------- */
 

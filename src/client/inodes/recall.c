@@ -58,6 +58,7 @@ static void machine_idle(struct tc_client *c, struct inode *i)
 {
     lease_set_phase(i, RECALL_IDLE);
     i->recall.unasked = i->recall.yields = false;
+    i->recall.overdue = i->recall.overdue && i->fetching; /* The same block must not delay the next recall again. */
     evict_lease_ended(c, i);
 }
 
@@ -121,7 +122,7 @@ static void recall_simple(struct tc_client *c, struct recall *rc)
 }
 
 #define TRUNCATE_WAIT_NS (200 * NS_PER_MS)
-#define READERS_WAIT_NS (10 * NS_PER_S) /* well below the time after which the leader expires the session */
+#define USERS_WAIT_NS (10 * NS_PER_S) /* for writers and then for readers; the leader expires the session after 30 s */
 
 /* ---- the machine ---------------------------------------------------------------------------------------------------- */
 
@@ -256,8 +257,8 @@ static void drain_again(struct tc_client *c, struct inode *i, uint64_t until)
     env_timer_set(c->env, &i->recall.drain_timer, until);
 }
 
-/* A read may wait for a storage node indefinitely, but the leader does not wait that long for the lease (PROTOCOL 3.4). */
-static void readers_timeout(struct env_timer *t)
+/* A call may wait for a storage node indefinitely, but the leader does not wait that long for the lease (PROTOCOL 3.4). */
+static void users_timeout(struct env_timer *t)
 {
     struct inode *i = container_of(t, struct inode, recall.drain_timer);
     struct fetch *f;
@@ -269,19 +270,31 @@ static void readers_timeout(struct env_timer *t)
         f->overdue = true;
         waitq_wake(&f->wq);
     }
+    i->recall.overdue = true;
+    waitq_wake(&i->fetch_wq);
+    waitq_wake(&i->c->room_wq);
     recall_progress(i->c, i);
 }
 
-/* Returns whether no call is using the lease any more, and limits the wait otherwise. */
-static bool users_have_left(struct tc_client *c, struct inode *i)
+bool writer_gives_way(struct tc_call *call)
 {
-    if (i->readers == 0 && i->writers == 0) {
+    if (!call->ino->recall.overdue || call->ino->phase == RECALL_IDLE)
+        return false;
+    call_wait(call, &call->ino->wq); /* This comes first, because the recall may end as soon as the call has left. */
+    call_leave(call);
+    return true;
+}
+
+/* Returns whether @users, the number of calls that the recall waits for, is 0, and limits the wait otherwise. */
+static bool users_have_left(struct tc_client *c, struct inode *i, unsigned users)
+{
+    if (users == 0) {
         env_timer_cancel(c->env, &i->recall.drain_timer);
         return true;
     }
     if (!env_timer_armed(&i->recall.drain_timer)) {
-        i->recall.drain_timer.fn = readers_timeout;
-        env_timer_set(c->env, &i->recall.drain_timer, env_now(c->env) + READERS_WAIT_NS);
+        i->recall.drain_timer.fn = users_timeout;
+        env_timer_set(c->env, &i->recall.drain_timer, env_now(c->env) + USERS_WAIT_NS);
     }
     return false;
 }
@@ -311,6 +324,8 @@ static bool machine_step(struct tc_client *c, struct inode *i)
             return false;
         lease_set_phase(i, RECALL_DRAIN);
         i->recall.purge_pass = 0;
+        if (i->recall.overdue)
+            waitq_wake(&i->fetch_wq);
         return true;
     case RECALL_DRAIN:
         if (!machine_wanted(i, &i->recall.downgrade)) {
@@ -319,7 +334,7 @@ static bool machine_step(struct tc_client *c, struct inode *i)
         }
         if (i->x && i->x->truncating && !truncate_passed(c, i))
             return false;
-        if (i->writers > 0 || (i->x && (i->commit_inflight || i->commit_queued)))
+        if (!users_have_left(c, i, i->writers) || (i->x && (i->commit_inflight || i->commit_queued)))
             return false;
         if (i->x && has_dirty(i)) {
             (void)flush_all(c, i);
@@ -350,7 +365,7 @@ static bool machine_step(struct tc_client *c, struct inode *i)
         lease_set_phase(i, RECALL_BLOCK);
         return true;
     case RECALL_BLOCK:
-        if (!users_have_left(c, i))
+        if (!users_have_left(c, i, i->readers + i->writers))
             return false;
         lease_set_phase(i, RECALL_PURGE2);
         if (i->recall.purge_read_gen != i->read_gen)

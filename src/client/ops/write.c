@@ -131,7 +131,8 @@ static bool write_room(struct write_call *w)
     if (w->w.mapped || dirty_has_room(c, w->len))
         return false;
     flush_pressure(c);
-    call_wait(&w->w.call, &c->room_wq);
+    if (!writer_gives_way(&w->w.call))
+        call_wait(&w->w.call, &c->room_wq);
     return true;
 }
 
