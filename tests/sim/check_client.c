@@ -191,7 +191,8 @@ static const char *inode_takeover_mismatch(const struct inode *i)
     REQUIRE(IMPLIES(i->lasting_chunks, i->lasting));
     for (const struct tc_file *f = i->files; f; f = f->next) {
         REQUIRE(IMPLIES(f->kept, f->kept->file == f && f->kept->ino == i->ino && f->kept->flags == f->flags));
-        REQUIRE(IMPLIES(f->kept, f->kept->failed == f->failed && f->kept->error == tc_error_to_wire(f->error)));
+        REQUIRE(IMPLIES(f->kept, f->kept->failed == (uint32_t)f->failed + f->lock_lost));
+        REQUIRE(IMPLIES(f->kept, f->kept->error == tc_error_to_wire(f->error)));
     }
     if (i->locks || i->lasting_locks)
         why = locks_mismatch(i);

@@ -10,7 +10,7 @@
 #include "sim/scene.h"
 
 enum { HANDS = 3 };
-enum op { OP_NONE, OP_OPEN, OP_LOCK, OP_READ, OP_WRITE, OP_RELEASE };
+enum op { OP_NONE, OP_OPEN, OP_LOCK, OP_READ, OP_WRITE, OP_CHMOD, OP_RESTARTED_LOCK, OP_RELEASE };
 
 static struct hand {
     struct scene *s;
@@ -21,6 +21,16 @@ static struct hand {
     int status;
     size_t len; /* of what it read last */
 } hands[HANDS];
+
+/* A signal interrupts the wait after every h->wait_ns. */
+static int restarted_lock(struct actor *a, const struct hand *h)
+{
+    int status;
+
+    while ((status = a_lock(a, h->f, &h->l, h->wait_ns)) == -TC_E_CANCELLED)
+        actor_sleep(a, 200 * NS_PER_US);
+    return status;
+}
 
 static void hand_main(struct actor *a)
 {
@@ -41,6 +51,10 @@ static void hand_main(struct actor *a)
             h->status = a_read(a, h->f, 0, 8);
         else if (h->op == OP_WRITE)
             h->status = a_write(a, h->f, "guarded", 8, 0, false);
+        else if (h->op == OP_CHMOD)
+            h->status = a_chmod(a, h->s->ino, 0600);
+        else if (h->op == OP_RESTARTED_LOCK)
+            h->status = restarted_lock(a, h);
         else if (h->op == OP_RELEASE)
             tc_release(a->cl->tc, h->f);
         if (h->op == OP_READ)
@@ -147,6 +161,7 @@ static void cut_off(bool registered)
     if (registered)
         ck_assert_int_eq(lock(&hands[1], LOCK_EXCLUSIVE, 0, 9), -TC_E_AGAIN);
     scene_cut(&s, 0, true, true, true);
+    hands[0].op = OP_CHMOD; /* This is in flight when the lock is lost, and must not be repeated in the next session. */
     lock_begin(&hands[1], LOCK_EXCLUSIVE, 0, 9, 30000);
     for (unsigned n = 0; n < 30000 && hands[1].op; n++) {
         scene_run(&s, 1);
@@ -155,12 +170,17 @@ static void cut_off(bool registered)
     ck_assert_int_eq(end_of(&hands[1]), 0);
     scene_cut(&s, 0, true, true, false);
     scene_run(&s, 3000);
+    ck_assert_int_eq(end_of(&hands[0]), -TC_E_IO);
+    ck_assert_int_eq(act(&hands[0], OP_CHMOD), -TC_E_IO);
     ck_assert_int_eq(act(&hands[0], OP_READ), -TC_E_IO);
     ck_assert_int_eq(lock(&hands[0], LOCK_SHARED, 100, 100), -TC_E_IO);
     ck_assert_int_eq(lock(&hands[1], LOCK_UNLOCK, 0, 9), 0);
     (void)act(&hands[0], OP_RELEASE);
+    (void)act(&hands[2], OP_RELEASE);
     ck_assert_int_eq(act(&hands[0], OP_OPEN), 0);
+    ck_assert_int_eq(act(&hands[2], OP_OPEN), 0);
     ck_assert_int_eq(lock(&hands[0], LOCK_EXCLUSIVE, 0, 9), 0);
+    ck_assert_int_eq(act(&hands[0], OP_CHMOD), 0);
     end(&s);
 }
 

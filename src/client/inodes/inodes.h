@@ -403,6 +403,7 @@ struct tc_file {
     int error;     /* to be reported once */
     bool dirtied;  /* had data under the present X that is not known durable */
     bool failed;   /* its data or lock was lost to expiry: every later read and write fails (2.3) */
+    bool lock_lost; /* It has failed because of a lost lock, and is still open (9.3). */
     bool mapped;   /* what is read through it is cached outside, whatever its flags say */
     bool clones_whole; /* tc_clone_whole_next() */
     uint32_t prefetched_blocks; /* that it has taken over and not read yet */

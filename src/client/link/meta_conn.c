@@ -664,9 +664,9 @@ void rpc_session_valid(struct link *l)
 static void fate_done(struct rpc *f, int status, const void *res);
 
 /* Its caller has to start again in the next session, because the lease or the lock that it relied on is gone. */
-static bool changes_data(const struct rpc *r)
+static bool changes_file(const struct rpc *r)
 {
-    return r->type == MSG_CLONE || (r->type == MSG_SETATTR && (((const struct setattr_req *)r->req)->mask & SET_SIZE));
+    return r->type == MSG_CLONE || r->type == MSG_SETATTR || r->type == MSG_SETXATTR || r->type == MSG_REMOVEXATTR;
 }
 
 /* Ask what became of @r, which was in flight when its session ended. */
@@ -710,7 +710,7 @@ static void fate_done(struct rpc *f, int status, const void *res)
         rpc_tell(r, -TC_E_IO, NULL);
         return;
     }
-    if (changes_data(r)) {
+    if (changes_file(r)) {
         r->done(r, -TC_E_CROSSED, NULL); /* meant for the X of then, and what is saved of it comes first */
         rpc_free(r);
         return;
@@ -761,14 +761,14 @@ void rpc_session_expired(struct link *l, uint64_t old_session)
     DL_FOREACH_SAFE(l->rpc_queue, r, tmp)
     {
         stream_over(r);
-        if (!r->behind_lost && !ends_with_its_session(r) && !changes_data(r) && r->type != MSG_LEASE_GET_X)
+        if (!r->behind_lost && !ends_with_its_session(r) && !changes_file(r) && r->type != MSG_LEASE_GET_X)
             continue;
         DL_DELETE(l->rpc_queue, r);
         DL_APPEND(unsent, r);
     }
     DL_FOREACH_SAFE(unsent, r, tmp)
     {
-        rpc_tell(r, r->behind_lost ? -TC_E_IO : changes_data(r) ? -TC_E_CROSSED : -TC_E_FENCED, NULL);
+        rpc_tell(r, r->behind_lost ? -TC_E_IO : changes_file(r) ? -TC_E_CROSSED : -TC_E_FENCED, NULL);
     }
     DL_FOREACH_SAFE(lost, r, tmp)
     {

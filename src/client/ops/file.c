@@ -56,6 +56,17 @@ bool file_refuses(struct tc_call *call)
     return true;
 }
 
+bool lost_lock_refuses(struct tc_call *call)
+{
+    const struct tc_file *f = call->c->link.fenced ? NULL : call->ino->files; /* A fenced client reports ROFS instead. */
+
+    while (f && !f->lock_lost)
+        f = f->next;
+    if (f)
+        call_finish(call, -TC_E_IO);
+    return f != NULL;
+}
+
 struct tc_file *file_ref(struct tc_file *f)
 {
     f->refs++;
@@ -119,6 +130,10 @@ void tc_file_mapped(struct tc_file *f)
 void tc_release(struct tc_client *c, struct tc_file *f)
 {
     c->counts.ops[MOUNT_OP_RELEASE]++;
+    if (f->lock_lost) { /* Calls may still refer to it. */
+        f->lock_lost = false;
+        takeover_save_errors(f);
+    }
     locks_release(c, f);
     truncate_on_close(c, f);
     file_unref(c, f);

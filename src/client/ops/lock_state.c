@@ -253,6 +253,7 @@ static void locks_lost(struct tc_client *c, struct inode *i)
         /* The lock's owner may write through any descriptor, and the kernel picks any for the pages of a mapping. */
         if (!f->n_lockers && !(locked && (f->flags & TC_OPEN_WRITE)))
             continue;
+        f->lock_lost = true;
         file_fails(f, -TC_E_IO, true);
         f->n_lockers = 0;
     }

@@ -209,6 +209,8 @@ void file_unref(struct tc_client *c, struct tc_file *f);
 int file_error(struct tc_file *f);
 /* Fails @call and returns true if its open file has lost a lock or buffered data. That can happen during any wait (PROTOCOL 9.3). */
 bool file_refuses(struct tc_call *call);
+/* The same for a change of attributes. The kernel does not say through which file that comes, so any that has lost a lock refuses it. */
+bool lost_lock_refuses(struct tc_call *call);
 
 /* ---- snapshot.c ---- */
 

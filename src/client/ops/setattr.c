@@ -166,12 +166,12 @@ static bool truncate_ready(struct setattr_call *s)
 
 #define CAPABILITY "security.capability"
 
-static void caps_end(struct caps_check *caps)
+static void caps_end(struct caps_check *caps, int status)
 {
     struct tc_call *call = caps->call;
 
     call->busy = false;
-    caps->seen = true;
+    caps->seen = status != -TC_E_CROSSED;
     if (call->answered)
         call_finish(call, 0);
     else
@@ -188,7 +188,7 @@ static void caps_removed(struct rpc *r, int status, const void *res)
         inode_take_attr(r->c, i, &e->attr, false, true);
         i->caps_change = i->attr.change;
     }
-    caps_end(caps);
+    caps_end(caps, status);
 }
 
 static void caps_found(struct rpc *r, int status, const void *res TC_UNUSED)
@@ -203,7 +203,7 @@ static void caps_found(struct rpc *r, int status, const void *res TC_UNUSED)
     }
     if (status == -TC_E_NODATA)
         i->caps_change = caps->change;
-    caps_end(caps);
+    caps_end(caps, status);
 }
 
 /*
@@ -250,7 +250,7 @@ static void setattr_tick(struct tc_call *call)
 
     if (s->sent || file_refuses(call) || reservation_reply_waits(call, &s->reach, s->set.size) || change_waits(call, NULL, NULL))
         return;
-    if (!(s->set.mask & SET_SIZE) && bulk_setattr_waits(call, i))
+    if (!(s->set.mask & SET_SIZE) && (lost_lock_refuses(call) || bulk_setattr_waits(call, i)))
         return;
     if (s->undoes && undo_waits(s))
         return;
@@ -493,7 +493,7 @@ static void setxattr_tick(struct tc_call *call)
                                .has_guard = x->guarded, .guard = x->guard};
     struct setattr_req mode;
 
-    if (change_waits(call, NULL, NULL))
+    if (lost_lock_refuses(call) || change_waits(call, NULL, NULL))
         return;
     call->busy = true;
     if (lease_s_ok(call->c, call->ino) && is_chmod(call->c, call->ino, &req, &mode)) {
@@ -512,6 +512,8 @@ static void removexattr_tick(struct tc_call *call)
     const struct xattr_call *x = container_of(call, struct xattr_call, call);
     struct removexattr_req req = {.ino = i->ino, .name = wire_str_of(x->name), .has_guard = x->guarded, .guard = x->guard};
 
+    if (lost_lock_refuses(call))
+        return;
     if (i->attr_cached && i->attr.xattrs == 0 && lease_s_ok(call->c, call->ino)) { /* `cp -a` asks it of each directory */
         call_finish(call, -TC_E_NODATA);
         return;

@@ -55,7 +55,7 @@ static void kill_done(struct rpc *r, int status, const void *res)
         inode_take_attr(call->c, call->ino, &e->attr, false, true);
         call->ino->killed_change = call->ino->attr.change;
     }
-    w->killed = true;
+    w->killed = status != -TC_E_CROSSED;
     if (call->answered) {
         call_finish(call, 0);
         return;

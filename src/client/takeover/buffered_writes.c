@@ -23,7 +23,7 @@ void takeover_save_errors(const struct tc_file *f)
     if (!f->kept || !f->ino->c->link.keep)
         return;
     f->kept->flags = f->flags;
-    f->kept->failed = f->failed;
+    f->kept->failed = (uint32_t)f->failed + f->lock_lost;
     f->kept->error = tc_error_to_wire(f->error);
 }
 

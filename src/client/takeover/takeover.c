@@ -120,6 +120,7 @@ static void files_restore(struct tc_client *c)
             k->file = tc_file_new(c, k->ino, k->flags);
             k->file->kept = k;
             k->file->failed = k->failed;
+            k->file->lock_lost = k->failed > 1;
             k->file->error = tc_error_from_wire(k->error);
         }
         i = inode_find(c, k->ino);

@@ -23,7 +23,7 @@ struct kept_file {
     struct tc_file *file; /* valid only in the current process; NULL for a directory */
     uint32_t flags;
     uint32_t dir; /* nonzero for a directory */
-    uint32_t failed; /* a copy of tc_file.failed */
+    uint32_t failed; /* tc_file.failed plus tc_file.lock_lost; releases up to 0.4.0 only test it for 0 */
     uint32_t error; /* an error that has yet to be reported, in its wire encoding */
 };
 

@@ -111,6 +111,29 @@ def lock_is_taken(c, other):
 
 
 @suite.case
+def attributes_after_a_lost_lock(c, other):
+    """With the default fence=file, the former holder cannot change the locked file in any way, even under a new daemon."""
+    def is_refused():
+        for call, *args in ((os.fchmod, 0o600), (os.fchown, 0, 0), (os.utime, (1, 1)), (os.setxattr, 'user.late', b''),
+                            (os.removexattr, 'user.early'), (os.ftruncate, 0), (os.write, b'late')):
+            assert fails_with(errno.EIO, call, service.fds['lock'], *args), call  # Promise: lost-lock
+
+    mount = c.mount('stalled')
+    service = Service(mount, other)
+    os.setxattr(service.fds['lock'], 'user.early', b'')
+    with frozen(mount):
+        service.take_lock_elsewhere(0)
+        before = os.stat(service.elsewhere + '/lock')
+    is_refused()
+    os.kill(mount.served_by(), signal.SIGKILL)
+    is_refused()
+    assert os.stat(service.elsewhere + '/lock') == before and os.listxattr(service.elsewhere + '/lock') == ['user.early']
+    os.fchmod(service.fds['data'], 0o600)
+    service.close()
+    os.chmod(service.top + '/lock', 0o600)
+
+
+@suite.case
 def store_precedes_unlock(c, other):
     """Under the lock delegation, an unlock leaves the page dirty in the kernel. It must not replace what the next holder writes."""
     mount = c.mount('mapper')
@@ -211,6 +234,7 @@ def main():
             running_client_is_evicted(c, other)
             gateway_is_evicted(c)
             lock_is_taken(c, other)
+            attributes_after_a_lost_lock(c, other)
             store_precedes_unlock(c, other)
         machine_fails(c, other, build)
 
