@@ -41,6 +41,7 @@ client_sources = files(
   'ops/file.c',
   'ops/lineage.c',
   'ops/lock_handoff.c',
+  'ops/lock_restart.c',
   'ops/lock_state.c',
   'ops/locks.c',
   'ops/lookup.c',

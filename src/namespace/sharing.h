@@ -89,6 +89,8 @@ static_assert(ROTATION_PAUSE_MAX_NS + ROTATION_CALM_NS < ROTATION_UNUSED_NS, "a 
 #define LOCK_WAIT_OVER_NS NS_PER_S         /* A waiter that has not polled for this long is gone. */
 #define LOCK_OVERLAP_NS (250 * NS_PER_MS)  /* of the waits of a deadlock; an unlock after a close also has this long to arrive */
 /* The client: */
+#define LOCK_RESTART_NS (20 * NS_PER_MS)     /* An interrupted wait continues if its caller asks again within this time, */
+#define LOCK_RESTART_SHARE 8u                /* and within this fraction of the time for which it had waited. */
 #define LOCK_POLL_NS (4 * NS_PER_MS)         /* if the leader will send no notice */
 #define LOCK_POLL_QUEUED_NS (64 * NS_PER_MS) /* if it will */
 #define LOCK_HOLD_US 8000u                   /* A busy client keeps a lock delegation for this long after it is wanted. */
@@ -98,6 +100,7 @@ static_assert(ROTATION_PAUSE_MAX_NS + ROTATION_CALM_NS < ROTATION_UNUSED_NS, "a 
 static_assert(LOCK_POLL_QUEUED_NS < LOCK_TURN_NS, "a waiter that has missed its notice must keep its turn");
 static_assert((LOCK_TURN_NS << LOCK_TURN_DOUBLINGS) < LOCK_WAIT_OVER_NS, "a waiter does not poll while it takes its turn");
 static_assert(3 * LOCK_POLL_QUEUED_NS < LOCK_OVERLAP_NS, "several polls must confirm a deadlock");
+static_assert(5 * (LOCK_OVERLAP_NS / (LOCK_RESTART_SHARE + 1) + LOCK_RESTART_NS) < LOCK_OVERLAP_NS, "restarts must not fake a deadlock");
 static_assert(LOCK_OVERLAP_NS < LOCK_WAIT_OVER_NS, "a wait must be remembered for long enough to prove a deadlock");
 static_assert(LOCK_HOLD_US * NS_PER_US < LOCK_WANTED_NS, "a holder needs time to find a moment without locks");
 static_assert(LOCK_REMIND_NS + LOCK_WANTED_NS < LOCK_PATIENCE_NS, "a holder that has missed one notice must not need a recall");

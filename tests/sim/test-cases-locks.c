@@ -541,7 +541,7 @@ static void assert_one_victim(unsigned n)
     unsigned victims = 0;
 
     for (unsigned i = 0; i < n; i++) {
-        ck_assert(hands[i].op == OP_LOCK || hands[i].status == -TC_E_DEADLK);
+        ck_assert(hands[i].op != OP_NONE || hands[i].status == -TC_E_DEADLK);
         victims += hands[i].op == OP_NONE;
     }
     ck_assert_uint_eq(victims, 1);
@@ -554,6 +554,39 @@ START_TEST(interrupted_waits_alternate)
     begin_holding(&s, 2);
     for (unsigned n = 0; n < 10; n++) {
         lock_begin(&hands[n % 2], LOCK_EXCLUSIVE, !(n % 2), !(n % 2), 400);
+        ck_assert_int_eq(end_of(&hands[n % 2]), -TC_E_CANCELLED);
+    }
+    end(&s);
+}
+END_TEST
+
+/* Signals keep restarting one of the waits, or both, long before it could prove anything. */
+START_TEST(deadlock_of_restarted_waits)
+{
+    for (unsigned n = 0; n < 4; n++) {
+        struct scene s;
+
+        begin_holding(&s, 2);
+        for (unsigned i = 0; i < 2; i++) {
+            bool restarts = i == 0 || (n & 1);
+
+            lock_begin(&hands[i], LOCK_EXCLUSIVE, !i, !i, !restarts ? 60000 : n & 2 ? 100 : 10);
+            hands[i].op = restarts ? OP_RESTARTED_LOCK : OP_LOCK;
+        }
+        scene_run(&s, 2000);
+        assert_one_victim(2);
+    }
+}
+END_TEST
+
+/* Each caller waits only while the other pauses. */
+START_TEST(short_waits_alternate)
+{
+    struct scene s;
+
+    begin_holding(&s, 2);
+    for (unsigned n = 0; n < 200; n++) {
+        lock_begin(&hands[n % 2], LOCK_EXCLUSIVE, !(n % 2), !(n % 2), 10);
         ck_assert_int_eq(end_of(&hands[n % 2]), -TC_E_CANCELLED);
     }
     end(&s);
@@ -647,7 +680,7 @@ int main(void)
                                   saved_before_unlock, saved_before_end_of_l, only_member_stands_still, cancelled_and_again,
                                   closed_and_again, interrupted_waits_alternate, repeated_polls_prove_nothing, dead_waiter_is_no_deadlock,
                                   deadlock_of_three_outlives_the_leader, deadlock_beside_a_busy_owner, deadlock_with_an_older_client,
-                                  cancelled_conversion};
+                                  cancelled_conversion, deadlock_of_restarted_waits, short_waits_alternate};
 
     return cases_run("cases-locks", tests, ARRAY_SIZE(tests));
 }

@@ -262,7 +262,7 @@ static void lock_send(struct lock_call *ask, struct lock_state *st)
     call->busy = true;
     ask->look = ask->look && !ask->turn;
     if (ask->look && ask->wait) {
-        req.waited_us = (env_now(call->c->env) - call->began) / NS_PER_US + 1;
+        req.waited_us = (env_now(call->c->env) - ask->since) / NS_PER_US + 1;
         ask->queued = true;
     }
     if (!ask->look && !ask->test && ask->lock.type != LOCK_UNLOCK) {
@@ -358,19 +358,12 @@ static void test_answer(struct tc_call *call, int status)
     call->fn.lock(call->arg, status, status == 0 && ask->found ? &ask->lock : NULL);
 }
 
-static void withdrawn(struct rpc *r TC_UNUSED, int status TC_UNUSED, const void *res TC_UNUSED)
-{
-}
-
-/* A caller that gives up leaves the leader's queue, so that nobody waits for it to take its turn. */
 static void lock_ended(struct tc_call *call, int status)
 {
     const struct lock_call *ask = container_of(call, struct lock_call, call);
-    struct lock_req req = {.ino = call->ino->ino, .lock = lock_to_item(&ask->lock)};
 
-    req.lock.type = LOCK_UNLOCK;
     if (status < 0 && ask->queued)
-        RPC(call->c, MSG_LOCK_LOOK, RPC_READ, lock_req, &req, lock_res, withdrawn, NULL);
+        lock_wait_end(ask, status == -TC_E_CANCELLED);
     status_answer(call, status);
 }
 
@@ -402,6 +395,9 @@ struct tc_call *tc_lock(struct tc_client *c, struct tc_file *f, const struct fil
     ask->call.fn.status = fn;
     ask->wait = wait && l->type != LOCK_UNLOCK;
     ask->look = ask->wait && st && handoff_is_contended(st) && !lock_may_own(st, l); /* A conversion does not queue. */
+    ask->since = ask->call.began;
+    if (ask->wait && lock_wait_resume(ask))
+        ask->look = ask->queued = true;
     return call_start(&ask->call);
 }
 

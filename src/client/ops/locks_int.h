@@ -12,6 +12,7 @@
 struct lock_call {
     struct tc_call call;
     struct file_lock lock; /* the requested lock; after a test, the conflicting one */
+    uint64_t since;        /* when the wait began, which is before the call did if a signal has restarted it */
     bool test;             /* It only tests for a conflict. */
     bool wait;             /* It waits for conflicting locks. */
     bool look;             /* The next request is a read-only query for conflicts (MSG_LOCK_LOOK), which needs no Raft entry. */
@@ -48,6 +49,13 @@ void lock_save_first(struct lock_state *st, tc_status_fn *then, void *arg);
 void locker_add(struct tc_file *f, const struct file_lock *l);
 /* Drops those records, because the owner of @l has no lock of that family on @i any more. */
 void locker_gone(struct inode *i, const struct file_lock *l);
+
+/* ---- lock_restart.c ---- */
+
+/* The caller of @ask has stopped waiting, and leaves the leader's queue. If it was @interrupted, it keeps its place for a moment. */
+void lock_wait_end(const struct lock_call *ask, bool interrupted);
+/* Returns whether the new call @ask continues an interrupted wait, and sets ask->since if so. */
+bool lock_wait_resume(struct lock_call *ask);
 
 /* ---- lock_handoff.c ---- */
 
