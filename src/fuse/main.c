@@ -42,6 +42,7 @@
 /* So long a mount waits for servers before it is there without them. What is wrong with it (no such directory) is
  * mostly known by then, and said by mount(8). */
 #define PATIENCE_NS (2 * NS_PER_S)
+#define KEY_CHECK_NS (900 * NS_PER_MS) /* in which another server may still accept a key that one has refused */
 #define AGAIN_NS (2 * NS_PER_S)
 /* Names are given to the kernel for 150 ms at most. */
 #define NAMES_OUT_NS (160 * NS_PER_MS)
@@ -62,7 +63,7 @@ struct daemon {
     char *root;
     int ready_fd; /* to the waiting parent, -1: none */
     struct tc_client_config client;
-    struct env_timer patience, again, well;
+    struct env_timer patience, again, well, key_check;
     struct env_timer look; /* who answers, a moment before it is to be told */
     struct server_probes *answers;
     struct server_tracker *tracker;
@@ -234,6 +235,26 @@ static bool mount_now(struct daemon *d)
     return true;
 }
 
+/*
+ * Waiting cannot help if the key is refused, unless the refusal came from another cluster that has taken over an old address. The refusal
+ * can arrive at any time. If the filesystem has been mounted by then, unmounting it would expose the directory below to running services.
+ */
+static void on_key_check(struct env_timer *t)
+{
+    struct daemon *d = container_of(t, struct daemon, key_check);
+
+    env_timer_set(d->mount.env, t, env_now(d->mount.env) + KEY_CHECK_NS);
+    if (d->leaving || !own_key_refusal() || server_tracker_is_searching(d->tracker))
+        return;
+    if (!d->mounted) {
+        fail_text(d, own_key_refusal());
+        return;
+    }
+    if (d->mount.refused != EACCES)
+        LOG_ERR("fuse", "the key is refused; access fails until it is replaced", "why=\"%s\"", own_key_refusal());
+    presession_refuse(&d->mount, EACCES);
+}
+
 static void on_look(struct env_timer *t)
 {
     struct daemon *d = container_of(t, struct daemon, look);
@@ -241,11 +262,6 @@ static void on_look(struct env_timer *t)
     if (d->mounted) { /* After a takeover, failing would unmount and discard the buffered writes. */
         if (!d->leaving)
             LOG_WARN("fuse", "the mount waits for its servers", "why=\"%s\"", own_key_refusal() ? own_key_refusal() : "no answer yet");
-        return;
-    }
-    /* Waiting cannot help if the key is refused, unless the refusal came from another cluster that has taken over an old address. */
-    if (own_key_refusal() && !server_tracker_is_searching(d->tracker)) {
-        fail_text(d, own_key_refusal());
         return;
     }
     d->answers = server_probes_start(d->mount.env, (const char *const *)d->endpoints, d->n_endpoints);
@@ -329,6 +345,7 @@ static void on_ready(void *arg, int status)
             fail_open(d, status);
         return;
     }
+    env_timer_cancel(d->mount.env, &d->key_check);
     d->mount.root = tc_client_root(d->mount.client);
     /* During an outage, umount and systemd get the root's last known attributes, even if no application has used the mount yet. */
     (void)tc_getattr(d->mount.client, d->mount.root, on_root_known, NULL);
@@ -358,9 +375,12 @@ static void start_timers(struct daemon *d)
 
     d->look.fn = on_look;
     d->patience.fn = on_patience;
+    d->key_check.fn = on_key_check;
     d->again.fn = on_again;
     d->well.fn = on_well;
     env_timer_set(d->mount.env, &d->look, now + wait - MIN(wait / 2, NS_PER_S));
+    if (!d->follows) /* After a takeover, applications keep waiting, as they do if the key of a running mount is revoked. */
+        env_timer_set(d->mount.env, &d->key_check, now + KEY_CHECK_NS);
     if (d->opt.wait_ms == UINT64_MAX && !d->mounted)
         env_timer_set(d->mount.env, &d->patience, now + PATIENCE_NS);
     if (d->ready_fd >= 0)

@@ -31,6 +31,8 @@ def no_mount(c, why, options, fuse=None):
     """Checks that mounting with @options fails with a message that contains @why. @fuse replaces the start of the command line."""
     path = os.path.join(c.dir, 'none')
     os.makedirs(path, exist_ok=True)
+    if not fuse:  # By default, it would mount if a slow server took 2 s to refuse.
+        options = ','.join(filter(None, (options, 'wait=3600s')))
     r = subprocess.run([*(fuse or [program('tercet-fuse')]), *(['-o', options] if options else []), '--config=' + c.conf, path],
                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=30)
     assert r.returncode != 0 and why in r.stdout, r.stdout

@@ -5,7 +5,7 @@
 Client keys are created, restricted, renewed and revoked, and a plaintext cluster switches to keys while files are being written. Every
 mistake must produce a message that explains it.
 """
-import calendar, os, shutil, subprocess, tempfile, time
+import calendar, os, shutil, signal, subprocess, tempfile, time
 
 import suite
 from cluster import BUILD, Cluster, Mount, Writer, need_fuse, program, read, wait_until, write
@@ -63,10 +63,29 @@ def life_of_a_key(c):
     r = c.tercet('key', 'revoke', 'web1')
     assert r.stdout == 'Revoked key web1 and disconnected 1 client.\n', r.stdout
     no_mount(c, 'key web1 was revoked on 20', 'key=' + web1)
+    late = refusal_comes_late(c, web1)
     m.abort()  # it stands still: with another file it would go on
     again = c.mount('again', options='key=' + add(c, 'web1')[0])
     assert read(again.path + '/f') == 'second'
     again.umount()
+    assert wait_until('the new key file to take effect', lambda: read(late.path + '/f'), 60) == 'second'
+    late.umount()
+
+
+def refusal_comes_late(c, revoked):
+    """The filesystem is mounted before any server answers, as at a boot. Access must then fail instead of blocking."""
+    servers = [d for name, d in c.daemons.items() if name.startswith('meta-')]
+    for d in servers:
+        d.signal(signal.SIGSTOP)
+    late = Mount(c, c.dir + '/late', 'key=' + revoked)
+    c.mounts.append(late)
+    late.start()
+    wait_until('the mount', late.is_mounted)
+    for d in servers:
+        d.signal(signal.SIGCONT)
+    r = subprocess.run(['ls', late.path], stderr=subprocess.PIPE, text=True, timeout=60)
+    assert 'Permission denied' in r.stderr and late.said('the key is refused'), r
+    return late
 
 
 def two_machines(c):
