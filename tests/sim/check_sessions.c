@@ -249,7 +249,7 @@ static void access_main(struct actor *a)
         x->since = sim_now(a->c->s);
         do /* outcome_unknown() accepts each report of an earlier loss only once. */
             r = S_ISDIR(x->at->mode) ? a_list(a, x->at->ino) : S_ISREG(x->at->mode) ? use_file(a, x->at->ino) : a_getattr(a, x->at->ino);
-        while (r == -TC_E_IO && outcome_unknown(a, r, "the final access") && !a->c->failed);
+        while (outcome_unknown(a, r, "the final access") && !a->c->failed);
         if (r != 0)
             cluster_fail(a->c, "client %u cannot use inode %" PRIu64 " after the faults: %s: %s", a->cl->index, x->at->ino, a->doing,
                          tc_error_name(r));

@@ -100,7 +100,7 @@ void excuses_call_begins(struct actor *a)
 static bool reports_loss(int status)
 {
     return status == -TC_E_IO || status == -TC_E_FENCED || status == -TC_E_LEASE_LOST || status == -TC_E_SESSION_EXPIRED ||
-           status == -TC_E_SESSION_UNKNOWN;
+           status == -TC_E_SESSION_UNKNOWN || status == -TC_E_NOSPC;
 }
 
 /* Whether an outage that @ended then may still be reported on this inode: once, and to whatever had begun by then (PROTOCOL 4.5). */
@@ -178,9 +178,9 @@ bool outcome_unknown(struct actor *a, int status, const char *what)
 {
     if (status == ACTOR_KILLED)
         return true;
-    if (!reports_loss(status) && !(status == -TC_E_NOSPC && a->c->disks_were_full))
+    if (!reports_loss(status) || (status == -TC_E_NOSPC && !a->c->disks_were_full))
         return false;
-    if (!a->excused && status != -TC_E_NOSPC)
+    if (!a->excused)
         cluster_fail(a->c, "%s on client %u: %s in %s of inode %llu, which no outage explains", what, a->cl->index, tc_error_name(status),
                      a->doing, (unsigned long long)a->subject.inos[0]);
     return true;

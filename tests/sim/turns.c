@@ -259,6 +259,7 @@ static bool read_all(struct actor *a, struct turns *t, struct handle *h)
     int r = a_read(a, h->f, t->base, WINDOW + 1);
 
     if (r) {
+        t->unread = true;
         if (!outcome_unknown(a, r, "read"))
             cluster_fail(a->c, "%s: read failed: %s", t->name, tc_error_name(r));
         return false;
@@ -399,6 +400,7 @@ static void do_sync(struct actor *a, struct turns *t, struct handle *h)
 {
     int r = a_fsync(a, h->f);
 
+    t->unread = r != 0; /* A loss is reported once, so a second fsync would say nothing. */
     if (r == 0)
         settle(t);
     else if (!outcome_unknown(a, r, "fsync"))
@@ -407,7 +409,7 @@ static void do_sync(struct actor *a, struct turns *t, struct handle *h)
 
 static bool same_life(struct actor *a, struct turns *t, const struct handle *h)
 {
-    return !a->c->failed && a->cl->ready && a->cl->kills == h->kills && a->cl->life == t->life && !t->uncertain;
+    return !a->c->failed && a->cl->ready && a->cl->kills == h->kills && a->cl->life == t->life && !t->uncertain && !t->unread;
 }
 
 /* The writer lives, and what it did not sync may still come, unless somebody writes. So that is done first: it has to have
