@@ -12,6 +12,7 @@
 #include "client/activity.h"
 #include "common/base/steps.h"
 #include "fuse/caller.h"
+#include "fuse/proc.h"
 
 #define THREADS 256u
 #define NOBODY 65534u /* is charged for callers who cannot be identified */
@@ -40,20 +41,13 @@ static const char *opcode_name(uint32_t opcode)
     return opcode < ARRAY_SIZE(names) && names[opcode] ? names[opcode] : "FUSE";
 }
 
-static void read_program(int tid, char out[PROGRAM_NAME_SIZE])
-{
-    if (tid <= 0 || caller_read(tid, "comm", out, PROGRAM_NAME_SIZE) <= 0)
-        out[0] = '\0';
-    out[strcspn(out, "\n")] = '\0';
-}
-
 static void describe(void *arg TC_UNUSED, const struct step_cause *cause, struct slow_step *out)
 {
     char program[PROGRAM_NAME_SIZE];
 
     if (!cause->client)
         return;
-    read_program((int)cause->client, program);
+    (void)proc_program((int)cause->client, program, sizeof program);
     (void)snprintf(out->client, sizeof out->client, "%s[%d]", program, (int)cause->client);
 }
 
@@ -95,7 +89,7 @@ void accounting_begin(struct tc_mount *m, struct pending_request *t)
         const uint32_t last_uid = thread->tid == t->tid ? thread->uid : ID_UNKNOWN;
 
         *thread = (struct thread){.tid = t->tid, .read_at = postpones ? 0 : t->counted_from};
-        read_program(t->tid, thread->program);
+        (void)proc_program(t->tid, thread->program, sizeof thread->program);
         thread->uid = postpones ? last_uid : caller_of_context(m, &(struct fuse_ctx){.uid = h.uid, .gid = h.gid, .pid = t->tid}).uid;
     }
     t->uid = h.uid != ID_UNKNOWN ? h.uid : t->tid && thread->uid != ID_UNKNOWN ? thread->uid : NOBODY;

@@ -16,6 +16,7 @@
 
 #include "common/env/mountinfo.h"
 #include "fuse/credentials.h"
+#include "fuse/proc.h"
 
 #define RESOLVE_TRIES 8 /* A lookup in the dentry cache fails if any mount on the machine changes meanwhile. */
 
@@ -86,7 +87,7 @@ void caller_identity(fuse_req_t req, struct identity *ret)
         *ret = (struct identity){.gid = c.local.gid, .privileged = true};
     } else {
         *ret = credentials_identity(&c, 0);
-        ret->privileged = !c.mappings[0] && (c.capabilities & override) && thread_shares(tid_of(req), "ns/user");
+        ret->privileged = !c.mappings[0] && (c.capabilities & override) && proc_shares(tid_of(req), "ns/user");
     }
     credentials_fini(&c);
 }
@@ -107,7 +108,7 @@ static bool capabilities_apply(int tid, uint32_t uid, uint32_t gid)
 {
     struct id_mapping inside;
 
-    if (thread_shares(tid, "ns/user"))
+    if (proc_shares(tid, "ns/user"))
         return true;
     idmap_of_user_namespace(tid, &inside);
     return id_to_stored(&inside.uids, uid) != ID_UNKNOWN && id_to_stored(&inside.gids, gid) != ID_UNKNOWN;
@@ -173,7 +174,7 @@ bool caller_is_user(fuse_req_t req, uint32_t uid)
     return found;
 }
 
-static bool outside_mapped_group(fuse_req_t req, uint32_t gid)
+bool caller_outside_group(fuse_req_t req, uint32_t gid)
 {
     struct credentials c;
     bool outside = true;
@@ -185,32 +186,9 @@ static bool outside_mapped_group(fuse_req_t req, uint32_t gid)
     return outside;
 }
 
-static bool outside_group(fuse_req_t req, uint32_t gid)
-{
-    int room = fuse_req_ctx(req)->gid == gid ? -1 : fuse_req_getgroups(req, 0, NULL), n;
-    bool outside;
-    gid_t *groups;
-
-    if (room <= 0)
-        return room == 0;
-    groups = tc_calloc((size_t)room, sizeof(*groups));
-    n = fuse_req_getgroups(req, room, groups);
-    outside = n >= 0 && n <= room;
-    for (int i = 0; outside && i < n; i++)
-        outside = groups[i] != gid;
-    free(groups);
-    return outside;
-}
-
-bool caller_outside_group(fuse_req_t req, uint32_t gid)
-{
-    return mount_of(req)->idmap ? outside_mapped_group(req, gid) : outside_group(req, gid);
-}
-
 void caller_program(fuse_req_t req, char ret[32])
 {
-    (void)caller_read(tid_of(req), "comm", ret, 32);
-    ret[strcspn(ret, "\n")] = '\0';
+    (void)proc_program(tid_of(req), ret, 32);
 }
 
 /* ---- roots ---- */
@@ -245,18 +223,27 @@ struct view {
     int root, table;
 };
 
-/* Closes the view. Mount points are opened as the caller would see them, because the paths of the mounted directories may be outdated. */
-static void add_mounts(const struct tc_mount *m, struct view v, struct caller_roots *roots)
+/*
+ * Closes the view. Mount points are opened as the caller would see them, because the paths of the mounted directories may be outdated.
+ * Returns false if a read-only mount cannot be examined, because Linux before 5.12 lacks RESOLVE_CACHED.
+ */
+static bool add_mounts(const struct tc_mount *m, struct view v, struct caller_roots *roots)
 {
     FILE *table = v.table < 0 ? NULL : fdopen(v.table, "r");
     struct mountinfo info;
+    bool complete = true;
 
     while (table && mountinfo_next(table, &info)) {
-        int fd = strcmp(info.dev, m->dev) == 0 ? open_cached(v.root, info.dir) : -1;
+        int fd;
 
+        if (strcmp(info.dev, m->dev) != 0)
+            continue;
+        fd = open_cached(v.root, info.dir);
         if (fd >= 0) {
             add_root(m, fd, info.read_only, roots);
             (void)close(fd);
+        } else if (info.read_only && (errno == EINVAL || errno == ENOSYS)) {
+            complete = false;
         }
     }
     if (roots->n == 0)
@@ -265,18 +252,11 @@ static void add_mounts(const struct tc_mount *m, struct view v, struct caller_ro
         (void)fclose(table);
     if (v.root >= 0)
         (void)close(v.root);
-}
-
-static int proc_open(int tid, const char *name, int flags)
-{
-    char path[64];
-
-    (void)snprintf(path, sizeof(path), "/proc/%d/%s", tid, name);
-    return open(path, flags | O_CLOEXEC);
+    return complete;
 }
 
 struct visit {
-    int tid;
+    int namespace_fd;
     struct view view;
 };
 
@@ -284,36 +264,42 @@ struct visit {
 static void *visit_namespace(void *arg)
 {
     struct visit *v = arg;
-    int ns = proc_open(v->tid, "ns/mnt", O_RDONLY), self = open("/proc/thread-self", O_PATH | O_CLOEXEC);
+    int self = open("/proc/thread-self", O_PATH | O_CLOEXEC);
 
-    if (unshare(CLONE_FS) == 0 && setns(ns, CLONE_NEWNS) == 0)
+    if (unshare(CLONE_FS) == 0 && setns(v->namespace_fd, CLONE_NEWNS) == 0)
         v->view = (struct view){openat(self, "root", O_PATH | O_CLOEXEC), openat(self, "mountinfo", O_RDONLY | O_CLOEXEC)};
-    if (ns >= 0)
-        (void)close(ns);
     if (self >= 0)
         (void)close(self);
     return NULL;
 }
 
-void caller_roots(fuse_req_t req, struct caller_roots *ret, struct caller_roots *ret_namespace)
+static bool add_namespace(const struct tc_mount *m, int tid, struct caller_roots *roots)
+{
+    struct visit visit = {proc_open(tid, "ns/mnt", O_RDONLY), {-1, -1}};
+    pthread_t thread;
+    bool visited;
+
+    if (visit.namespace_fd < 0)
+        return true;
+    visited = pthread_create(&thread, NULL, visit_namespace, &visit) == 0 && pthread_join(thread, NULL) == 0;
+    (void)close(visit.namespace_fd);
+    return visited && add_mounts(m, visit.view, roots);
+}
+
+bool caller_roots(fuse_req_t req, struct caller_roots *out, struct caller_roots *out_namespace)
 {
     struct tc_mount *m = mount_of(req);
-    struct visit visit = {tid_of(req), {-1, -1}};
-    pthread_t thread;
-    char comm[32];
+    uint64_t blocked = proc_blocked_count();
+    int tid = tid_of(req);
+    bool complete = true;
 
-    *ret = (struct caller_roots){0};
-    if (ret_namespace)
-        *ret_namespace = *ret;
-    if (caller_read(visit.tid, "comm", comm, sizeof(comm)) <= 0)
-        return;
-    if (thread_shares(visit.tid, "ns/mnt") && thread_shares(visit.tid, "root")) {
-        *ret = (struct caller_roots){.n = 1, .ino = {m->root}};
-        return;
-    }
-    add_mounts(m, (struct view){proc_open(visit.tid, "root", O_PATH), proc_open(visit.tid, "mountinfo", O_RDONLY)}, ret);
-    if (ret_namespace && pthread_create(&thread, NULL, visit_namespace, &visit) == 0) {
-        (void)pthread_join(thread, NULL);
-        add_mounts(m, visit.view, ret_namespace);
-    }
+    *out = (struct caller_roots){0};
+    if (out_namespace)
+        *out_namespace = *out;
+    if (proc_shares(tid, "ns/mnt") && proc_shares(tid, "root"))
+        *out = (struct caller_roots){.n = 1, .ino = {m->root}};
+    else
+        complete = add_mounts(m, (struct view){proc_open(tid, "root", O_PATH), proc_open(tid, "mountinfo", O_RDONLY)}, out) &&
+                   (!out_namespace || add_namespace(m, tid, out_namespace));
+    return complete && blocked == proc_blocked_count();
 }

@@ -52,7 +52,7 @@ bool caller_is_user(fuse_req_t req, uint32_t uid);
 enum search caller_may(fuse_req_t req, const struct ancestor *inode, uint32_t want);
 /* The same for a capability, such as CAP_FOWNER. In a user namespace it applies only to inodes whose owner and group are mapped. */
 enum search caller_capable(fuse_req_t req, const struct attr *inode, unsigned capability);
-/* Where /proc does not show the caller's groups, it counts as a member, unless ID-mapped mounts are allowed. */
+/* Where /proc does not show the caller's groups, it is a member only of its primary group. */
 bool caller_outside_group(fuse_req_t req, uint32_t gid);
 
 #define CALLER_ROOTS_MAX 64u
@@ -67,10 +67,11 @@ struct caller_roots {
     bool read_only[CALLER_ROOTS_MAX];
 };
 /*
- * @ret receives those at or below the caller's root directory. @ret_namespace, if given, also receives those that a chroot(2) hides, but
- * stays empty unless the daemon is privileged enough to enter the namespace.
+ * @out receives those at or below the caller's root directory. @out_namespace, if given, also receives those that a chroot(2) hides, but
+ * stays empty unless the daemon is privileged enough to enter the namespace. Returns false if the caller is visible but the search has
+ * failed. A mount that restricts it may then be missing.
  */
-void caller_roots(fuse_req_t req, struct caller_roots *ret, struct caller_roots *ret_namespace);
+bool caller_roots(fuse_req_t req, struct caller_roots *out, struct caller_roots *out_namespace) TC_MUST_CHECK;
 
 /* The name of the caller's program, or an empty string. */
 void caller_program(fuse_req_t req, char ret[32]);

@@ -111,7 +111,8 @@ bool confine_reaches_root(fuse_req_t req, fuse_ino_t node)
 
     if (node == FUSE_ROOT_ID)
         return true;
-    caller_roots(req, &roots, NULL);
+    if (!caller_roots(req, &roots, NULL))
+        return false;
     for (uint32_t i = 0; i < roots.n; i++) {
         if (roots.ino[i] == mount_of(req)->root)
             return true;
@@ -313,7 +314,10 @@ void confine(fuse_req_t req, fuse_ino_t node, const struct tercet_message *messa
     if (changes)
         add_dir(c, op->ino, true);
     collect(op, c);
-    if (c->n_dirs) /* Otherwise nothing is checked, and the caller's mount table need not be read. */
-        caller_roots(req, &c->roots, changes ? &c->unhidden : NULL);
+    /* Without directories nothing is checked, and the caller's mount table need not be read. */
+    if (c->n_dirs && !caller_roots(req, &c->roots, changes ? &c->unhidden : NULL) && changes) {
+        reply_status(op, -TC_E_PERM);
+        return;
+    }
     check_next(op);
 }

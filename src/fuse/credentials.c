@@ -3,12 +3,11 @@
 #include "fuse/credentials.h"
 
 #include <fcntl.h>
-#include <stdio.h>
 #include <sys/ioctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#define STATUS_MAX (64U << 10) /* With more than about 5000 groups the rest is cut off, and the groups count as unknown. */
+#include "fuse/proc.h"
 
 /* This is struct pidfd_info of Linux 6.13, which always has the credentials. */
 struct thread_info {
@@ -17,17 +16,6 @@ struct thread_info {
 };
 #define GET_THREAD_INFO _IOWR(0xff, 11, struct thread_info)
 #define OPEN_THREAD O_EXCL /* PIDFD_THREAD */
-
-bool thread_shares(int tid, const char *name)
-{
-    char path[64], theirs[64] = "", ours[64] = "";
-
-    (void)snprintf(path, sizeof(path), "/proc/%d/%s", tid, name);
-    if (readlink(path, theirs, sizeof(theirs) - 1) <= 0)
-        return false;
-    (void)snprintf(path, sizeof(path), "/proc/self/%s", name);
-    return readlink(path, ours, sizeof(ours) - 1) > 0 && strcmp(theirs, ours) == 0;
-}
 
 /* The last of the four numbers in the line @label of @status, which is the ID for filesystem access. */
 static uint32_t fs_id(const char *status, const char *label)
@@ -49,14 +37,17 @@ struct identity thread_ids(int tid)
     int fd = (int)syscall(SYS_pidfd_open, tid, OPEN_THREAD);
     struct thread_info info = {0};
     bool answered = fd >= 0 && ioctl(fd, GET_THREAD_INFO, &info) == 0;
-    char status[1024];
+    struct identity ids;
+    char *status;
 
     if (fd >= 0)
         (void)close(fd);
     if (answered)
         return (struct identity){.uid = info.fsuid, .gid = info.fsgid};
-    (void)caller_read(tid, "status", status, sizeof(status));
-    return (struct identity){.uid = fs_id(status, "\nUid:"), .gid = fs_id(status, "\nGid:")};
+    (void)proc_read(tid, "status", &status);
+    ids = (struct identity){.uid = fs_id(status, "\nUid:"), .gid = fs_id(status, "\nGid:")};
+    free(status);
+    return ids;
 }
 
 static void read_groups(const char *list, struct identity *who)
@@ -113,7 +104,7 @@ static void find_identities(struct credentials *c, struct tc_mount *m, const str
         add_identity(c, ctx, NULL);
     for (uint32_t i = 0; i < mounts->n; i++)
         add_identity(c, ctx, &mounts->items[i]);
-    if (c->assumed && c->incomplete && !thread_shares(ctx->pid, "ns/user") && idmap_assigned_by_root(ctx->pid)) {
+    if (c->assumed && c->incomplete && !proc_shares(ctx->pid, "ns/user") && idmap_assigned_by_root(ctx->pid)) {
         c->of_user_namespace = tc_malloc(sizeof(*c->of_user_namespace)); /* Container runtimes give volumes this mapping. */
         idmap_of_user_namespace(ctx->pid, c->of_user_namespace);
         add_identity(c, ctx, c->of_user_namespace);
@@ -128,9 +119,9 @@ static bool is_worker(const char *status)
 
 void credentials_init(struct credentials *c, struct tc_mount *m, const struct fuse_ctx *ctx)
 {
-    char *status = tc_malloc(STATUS_MAX);
+    char *status;
 
-    (void)caller_read(ctx->pid, "status", status, STATUS_MAX);
+    (void)proc_read(ctx->pid, "status", &status);
     *c = (struct credentials){.local = {.uid = fs_id(status, "\nUid:"), .gid = fs_id(status, "\nGid:")}};
     if (!m->idmap) {
         /* The NFS server and overlayfs act with borrowed credentials, which /proc does not show. */

@@ -28,5 +28,3 @@ void credentials_fini(struct credentials *c);
 struct identity credentials_identity(const struct credentials *c, uint32_t i);
 /* Only the local user and group of thread @tid, which is much cheaper. They are ID_UNKNOWN if it is not visible. */
 struct identity thread_ids(int tid);
-/* Whether the symbolic link @name in /proc has the same target for thread @tid as for this process. */
-bool thread_shares(int tid, const char *name);

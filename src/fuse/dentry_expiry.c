@@ -12,6 +12,7 @@
 
 #include "fuse/host_setup.h"
 #include "fuse/notify_gate.h"
+#include "fuse/proc.h"
 
 #define THREADS 1024u
 #define RENEWAL_NS (150 * NS_PER_MS) /* the client's margin for a thread to run again (OUTSIDE_MARGIN_NS) */
@@ -99,11 +100,7 @@ void expire_request_arrived(struct tc_mount *m, const struct fuse_in_header *h)
 /* The reply has woken the thread, and it cannot sleep interruptibly again before it has set the timeout. */
 static bool thread_has_passed(int tid)
 {
-    char text[256];
-    ssize_t n = caller_read(tid, "stat", text, sizeof(text));
-    const char *state = n > 0 ? strrchr(text, ')') : NULL;
-
-    return n < 0 || (state && state[1] && state[2] && strchr("STtZ", state[2]));
+    return strchr("STtZX", proc_state(tid)) != NULL;
 }
 
 static bool renewal_pending(const struct expiry *e)

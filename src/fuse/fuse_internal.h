@@ -261,9 +261,6 @@ void slow_end(const struct fop *op);
 /* interrupt.c */
 void fop_on_interrupt(fuse_req_t req, void *arg);
 void interrupt_tick(struct env_timer *t);
-/* /proc/@tid/@file as text. Returns its length; 0: nothing can be known of the thread; -1: there is none. */
-ssize_t caller_read(int tid, const char *file, char *buf, size_t size);
-bool caller_is_dying(int tid); /* certainly */
 
 /* cluster_info.c: getxattr(2) of TERCET_XATTR_CLUSTER, which needs no session */
 bool cluster_info_is_asked(const struct pending_request *t);

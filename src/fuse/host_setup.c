@@ -21,6 +21,8 @@
 #define PR_SET_IO_FLUSHER 57
 #endif
 
+#define OLDEST_KERNEL 512u /* as host_kernel_version() returns it; see docs/guide/requirements.md */
+
 static unsigned read_setting(const char *name)
 {
     char path[96];
@@ -59,6 +61,9 @@ void host_prepare(const struct cli *c)
 {
     unsigned limit = read_setting("default_request_timeout"), most = read_setting("max_request_timeout");
 
+    if (host_kernel_version() < OLDEST_KERNEL)
+        (void)cli_failed(c, "warning: Tercet supports Linux %u.%u or later, and this kernel is older; some calls may be refused",
+                         OLDEST_KERNEL / 100, OLDEST_KERNEL % 100);
     limit = most && (!limit || most < limit) ? most : limit;
     if (limit)
         (void)cli_failed(c, "warning: this kernel aborts a FUSE mount when a request takes %u s, which can happen while waiting for a "

@@ -18,6 +18,7 @@
 
 #include "common/base/log.h"
 #include "fuse/mount_record.h"
+#include "fuse/proc.h"
 
 #define MOUNTS_MAX 16384U        /* This bounds the work for one request. A namespace's later mounts are ignored. */
 #define NAMESPACES 251U          /* cached; Kubernetes runs at most 110 pods on a node by default */
@@ -94,14 +95,11 @@ static void ranges_parse(char *text, uint32_t n, char terminator, struct id_rang
 
 /* ---- namespaces ---- */
 
-static bool namespace_ioctl(int tid, const char *kind, unsigned long command, void *out)
+static bool namespace_ioctl(int tid, const char *name, unsigned long command, void *out)
 {
-    char path[64];
+    int fd = proc_open(tid, name, O_RDONLY);
     bool answered;
-    int fd;
 
-    (void)snprintf(path, sizeof(path), "/proc/%d/ns/%s", tid, kind);
-    fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return false;
     answered = ioctl(fd, command, out) == 0;
@@ -109,21 +107,26 @@ static bool namespace_ioctl(int tid, const char *kind, unsigned long command, vo
     return answered;
 }
 
+static void ranges_read(int tid, const char *name, struct id_ranges *out)
+{
+    char *text;
+
+    (void)proc_read(tid, name, &text);
+    ranges_parse(text, ID_RANGES_MAX, '\n', out);
+    free(text);
+}
+
 void idmap_of_user_namespace(int tid, struct id_mapping *out)
 {
-    char text[MAP_TEXT_MAX];
-
-    (void)caller_read(tid, "uid_map", text, sizeof(text));
-    ranges_parse(text, ID_RANGES_MAX, '\n', &out->uids);
-    (void)caller_read(tid, "gid_map", text, sizeof(text));
-    ranges_parse(text, ID_RANGES_MAX, '\n', &out->gids);
+    ranges_read(tid, "uid_map", &out->uids);
+    ranges_read(tid, "gid_map", &out->gids);
 }
 
 bool idmap_assigned_by_root(int tid)
 {
     uid_t owner = ID_UNKNOWN;
 
-    return namespace_ioctl(tid, "user", NS_GET_OWNER_UID, &owner) && owner == 0;
+    return namespace_ioctl(tid, "ns/user", NS_GET_OWNER_UID, &owner) && owner == 0;
 }
 
 /* Returns 0 if it is not known. */
@@ -131,7 +134,7 @@ static uint64_t mount_namespace_of(int tid)
 {
     uint64_t id = 0;
 
-    return namespace_ioctl(tid, "mnt", GET_MOUNT_NAMESPACE_ID, &id) ? id : 0;
+    return namespace_ioctl(tid, "ns/mnt", GET_MOUNT_NAMESPACE_ID, &id) ? id : 0;
 }
 
 static long list_mounts(uint64_t namespace_id, uint64_t *out, size_t max)
@@ -217,11 +220,13 @@ bool idmap_sees_callers(void)
 {
     const uint64_t needed = 1U << CAP_SYS_ADMIN | 1U << CAP_SYS_PTRACE;
     uint64_t own = mount_namespace_of(getpid()), of_init, mount;
-    char status[4096];
-    const char *caps = caller_read(getpid(), "status", status, sizeof(status)) > 0 ? strstr(status, "\nCapEff:") : NULL;
+    char *status;
+    const char *caps = proc_read(getpid(), "status", &status) == PROC_OK ? strstr(status, "\nCapEff:") : NULL;
+    bool capable = caps && (strtoull(caps + strlen("\nCapEff:"), NULL, 16) & needed) == needed;
     struct stat pids;
 
-    if (!caps || (strtoull(caps + strlen("\nCapEff:"), NULL, 16) & needed) != needed || list_mounts(own, &mount, 1) < 0)
+    free(status);
+    if (!capable || list_mounts(own, &mount, 1) < 0)
         return false;
     if (stat("/proc/self/ns/pid", &pids) == 0 && pids.st_ino == INITIAL_PID_NAMESPACE)
         return true;

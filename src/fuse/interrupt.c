@@ -8,11 +8,7 @@
  */
 #include "fuse/fuse_internal.h"
 
-#include <fcntl.h>
-#include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <unistd.h>
+#include "fuse/proc.h"
 
 #define INTERRUPT_LOOK_EVERY (50 * NS_PER_MS)
 
@@ -27,53 +23,6 @@ void fop_on_interrupt(fuse_req_t req TC_UNUSED, void *arg)
     env_timer_set(op->m->env, &op->m->interrupt_timer, env_now(op->m->env));
 }
 
-/* /proc may be that of another pid namespace than ours, where the same numbers are other threads. */
-static bool proc_is_ours(void)
-{
-    char self[32];
-    ssize_t n = readlink("/proc/self", self, sizeof(self) - 1);
-
-    self[n > 0 ? n : 0] = '\0';
-    return atoi(self) == (int)getpid();
-}
-
-ssize_t caller_read(int tid, const char *file, char *buf, size_t size)
-{
-    char path[64];
-    ssize_t n = -1;
-    int fd;
-
-    buf[0] = '\0';
-    if (tid == 0)
-        return 0; /* it lives in a pid namespace that ours does not see */
-    if (proc_is_ours()) {
-        (void)snprintf(path, sizeof(path), "/proc/%d/%s", tid, file);
-        fd = open(path, O_RDONLY | O_CLOEXEC);
-        if (fd >= 0) {
-            n = read(fd, buf, size - 1);
-            (void)close(fd);
-            buf[n > 0 ? n : 0] = '\0';
-        }
-    }
-    if (n > 0)
-        return n;
-    return kill(tid, 0) != 0 && errno == ESRCH ? -1 : 0; /* else it is hidden from us (hidepid) */
-}
-
-/* Of whom nothing is known it is not: a call would fail with EINTR for each signal. */
-bool caller_is_dying(int tid)
-{
-    unsigned long long pending;
-    char text[4096];
-    const char *line;
-    ssize_t n = caller_read(tid, "status", text, sizeof(text));
-
-    if (n <= 0)
-        return n < 0;
-    line = strstr(text, "\nSigPnd:");
-    return line && sscanf(line, " SigPnd: %llx", &pending) == 1 && (pending & (1ULL << (SIGKILL - 1)));
-}
-
 void interrupt_tick(struct env_timer *t)
 {
     struct tc_mount *m = container_of(t, struct tc_mount, interrupt_timer);
@@ -84,10 +33,10 @@ void interrupt_tick(struct env_timer *t)
     {
         if (!op->interrupted)
             continue;
-        if (op->call && (op->any_signal || caller_is_dying(op->tid))) {
+        if (op->call && (op->any_signal || proc_is_dying(op->tid))) {
             op->interrupted = false; /* once */
             tc_client_cancel(m->client, op->call);
-        } else if (op->held && caller_is_dying(op->tid)) {
+        } else if (op->held && proc_is_dying(op->tid)) {
             fuse_reply_err(op->req, EINTR);
             fop_end(op);
         } else {

@@ -4,6 +4,8 @@
 
 #include <unistd.h>
 
+#include "fuse/proc.h"
+
 #define REMEMBER_NS (2 * NS_PER_S)
 #define WAIT_NS (150 * NS_PER_MS) /* as for a thread that has yet to take a dentry's timeout */
 #define UNSEEN_NS (2 * NS_PER_MS) /* after its READ, for a thread that /proc does not show */
@@ -28,16 +30,16 @@ void last_page_passed(struct tc_mount *m, int tid)
 /* It has passed once it sleeps, or has used the CPU since the page was removed. */
 static bool has_passed(struct page_reader *r, uint64_t now)
 {
-    char text[256];
-    const char *state = caller_read(r->tid, "stat", text, sizeof(text)) > 0 ? strrchr(text, ')') : NULL;
-    uint64_t before = r->cpu_ns;
+    uint64_t before = r->cpu_ns, blocked = proc_blocked_count();
+    char state = proc_state(r->tid), *times;
 
-    if (!state || !state[1])
-        return now >= r->read_at + UNSEEN_NS;
-    if (state[2] != 'R') /* Nothing holds the page's lock any more, so a thread that still waited for it would have been woken. */
+    if (state == '?')
+        return blocked == proc_blocked_count() && now >= r->read_at + UNSEEN_NS;
+    if (state != 'R') /* Nothing holds the page's lock any more, so a thread that still waited for it would have been woken. */
         return true;
-    if (caller_read(r->tid, "schedstat", text, sizeof(text)) > 0)
-        r->cpu_ns = strtoull(text, NULL, 10);
+    if (proc_read(r->tid, "schedstat", &times) == PROC_OK)
+        r->cpu_ns = strtoull(times, NULL, 10);
+    free(times);
     return before && r->cpu_ns > before;
 }
 

@@ -9,7 +9,7 @@
 
 #include "fuse/host_setup.h"
 #include "fuse/mount_record.h"
-#include "fuse/system_call.h"
+#include "fuse/proc.h"
 
 static bool find_entry(const struct tc_mount *m, bool or_bind, struct mountinfo *out)
 {
@@ -90,14 +90,11 @@ static bool is_our_inode(const struct tc_mount *m, int fd, uint64_t ino)
 int location_open_through(const struct tc_mount *m, int tid, uint64_t ino)
 {
     const struct dirent *entry;
-    char path[32];
-    int fd = -1;
-    DIR *dir;
+    int fd = -1, table = proc_open(tid, "fd", O_RDONLY | O_DIRECTORY);
+    DIR *dir = table < 0 ? NULL : fdopendir(table);
 
-    (void)snprintf(path, sizeof(path), "/proc/%d/fd", tid);
-    dir = opendir(path);
     while (dir && fd < 0 && (entry = readdir(dir))) {
-        if (entry->d_name[0] == '.' || descriptor_inode(tid, (int)strtol(entry->d_name, NULL, 10)) != ino)
+        if (entry->d_name[0] == '.' || proc_descriptor_inode(tid, (int)strtol(entry->d_name, NULL, 10)) != ino)
             continue;
         fd = openat(dirfd(dir), entry->d_name, O_PATH | O_CLOEXEC);
         if (fd >= 0 && !is_our_inode(m, fd, ino)) {
@@ -107,5 +104,7 @@ int location_open_through(const struct tc_mount *m, int tid, uint64_t ino)
     }
     if (dir)
         (void)closedir(dir);
+    else if (table >= 0)
+        (void)close(table);
     return fd;
 }

@@ -10,6 +10,7 @@ fuse_sources = files(
   'control.c',
   'credentials.c',
   'presession.c',
+  'proc.c',
   'dentry_expiry.c',
   'files.c',
   'guarded_ops.c',

@@ -23,6 +23,7 @@
 #include "fuse/last_page.h"
 #include "fuse/location.h"
 #include "fuse/notify_gate.h"
+#include "fuse/proc.h"
 #include "fuse/requests.h"
 #include "fuse/supervise.h"
 #include "fuse/mount_record.h"
@@ -438,6 +439,7 @@ static void trim(struct env_timer *t)
 
 static int prepare(struct tc_mount *m, const char *source, const char *options)
 {
+    proc_protect_loop();
     m->trim_timer.fn = trim;
     m->interrupt_timer.fn = interrupt_tick;
     env_queue_init(m->env, &m->notify_queue, false);

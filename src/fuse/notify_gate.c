@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "fuse/fuse_internal.h"
+#include "fuse/proc.h"
 
 #define POLL_MS 5
 
@@ -44,11 +45,5 @@ void notify_gate_close(int fd)
 
 bool notify_thread_sleeps(int stat_fd)
 {
-    char text[256];
-    ssize_t n = pread(stat_fd, text, sizeof(text) - 1, 0);
-    const char *state;
-
-    text[n > 0 ? n : 0] = '\0';
-    state = strrchr(text, ')');
-    return state && state[1] && state[2] == 'D';
+    return proc_own_state(stat_fd) == 'D';
 }

@@ -13,6 +13,7 @@
  * so any other process causes a new request, which waits.
  */
 #include "fuse/caller.h"
+#include "fuse/proc.h"
 #include "fuse/requests.h"
 #include "fuse/mount_record.h"
 
@@ -29,7 +30,7 @@ static bool is_systemd(struct tc_mount *m, const struct pending_request *t, cons
     struct fuse_in_header h;
 
     memcpy(&h, t->b->data, sizeof(h));
-    return h.nodeid == FUSE_ROOT_ID && (name[0] == '(' || strcmp(name, "systemd\n") == 0 || strcmp(name, "systemd-fstab-g\n") == 0) &&
+    return h.nodeid == FUSE_ROOT_ID && (name[0] == '(' || strcmp(name, "systemd") == 0 || strcmp(name, "systemd-fstab-g") == 0) &&
            caller_is_root(caller_of_context(m, &(struct fuse_ctx){.uid = h.uid, .gid = h.gid, .pid = t->tid}));
 }
 
@@ -38,8 +39,8 @@ static bool answered(struct tc_mount *m, const struct pending_request *t)
 {
     struct fuse_attr_out attr = {.attr = {.ino = FUSE_ROOT_ID, .mode = S_IFDIR, .nlink = 2, .blksize = BLOCK_SIZE}};
     struct fuse_statfs_out statfs = {.st = {.bsize = BLOCK_SIZE, .frsize = BLOCK_SIZE, .namelen = 255}};
-    char name[32] = "";
-    bool is_umount = caller_read(t->tid, "comm", name, sizeof(name)) > 0 && strcmp(name, "umount\n") == 0;
+    char name[32];
+    bool is_umount = proc_program(t->tid, name, sizeof(name)) && strcmp(name, "umount") == 0;
 
     if (is_umount || ((t->q->opcode == FUSE_GETATTR || t->q->opcode == FUSE_STATFS) && is_systemd(m, t, name))) {
         if (t->q->opcode == FUSE_GETATTR)
@@ -123,7 +124,7 @@ bool presession_interrupts(struct tc_mount *m)
 
     for (t = m->early; t; t = next) {
         next = t->next;
-        if (t->interrupted && caller_is_dying(t->tid))
+        if (t->interrupted && proc_is_dying(t->tid))
             end(m, t, EINTR);
         else
             again = again || t->interrupted;

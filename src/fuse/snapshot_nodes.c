@@ -194,8 +194,9 @@ static void now_loaded(void *arg, int status, const struct lineage *now)
         answer(op, status, false);
     } else if (!lineage_moved(&v->then, now) && lineage_open_to(&v->then, &v->who)) {
         answer(op, 0, lineage_open_to(&v->then, NULL));
+    } else if (!caller_roots(op->req, &roots, NULL)) {
+        answer(op, -TC_E_ACCES, false);
     } else {
-        caller_roots(op->req, &roots, NULL);
         if (roots.n == 0)
             roots.ino[roots.n++] = op->m->root;
         answer(op, lineage_admits(&v->then, now, &v->who, roots.ino, roots.n) ? 0 : -TC_E_ACCES, false);

@@ -5,20 +5,22 @@
  */
 #pragma once
 
-#include <stdint.h>
-
-enum system_call_state {
+enum system_call_kind {
     SYSCALL_UNKNOWN,
-    SYSCALL_RUNNING, /* The thread has sent the request but is not asleep yet, so ask again. */
-    SYSCALL_WORKER,  /* It is a worker thread of the kernel, as for io_uring. */
-    SYSCALL_KNOWN,
+    SYSCALL_RUNNING,  /* The thread has sent the request but is not asleep yet, so ask again. */
+    SYSCALL_WORKER,   /* It is a worker thread of the kernel, as for io_uring. */
+    SYSCALL_WRITE,    /* any synchronous write without RWF_APPEND */
+    SYSCALL_APPEND,   /* pwritev2() with RWF_APPEND */
+    SYSCALL_SUBMIT,   /* to AIO or io_uring */
+    SYSCALL_TRUNCATE, /* ftruncate() */
+    SYSCALL_RENAME,
+    SYSCALL_EXCHANGE, /* renameat2() with RENAME_EXCHANGE */
+    SYSCALL_OTHER,
 };
 
 struct system_call {
-    long number;
-    uint64_t args[6];
+    enum system_call_kind kind;
+    int fd; /* only for SYSCALL_APPEND */
 };
 
-enum system_call_state system_call_of(int tid, struct system_call *out);
-/* The inode number of the thread's descriptor @fd, or 0 if it is not known. This does not access the file. */
-uint64_t descriptor_inode(int tid, int fd);
+struct system_call system_call_of(int tid);

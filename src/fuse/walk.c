@@ -10,7 +10,6 @@
 
 #include <stdio.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 
 #include "client/displaced_dentry.h"
 #include "fuse/system_call.h"
@@ -84,22 +83,19 @@ enum in_rename { NOT_IN_RENAME, IN_RENAME, IN_EXCHANGE, NOT_KNOWN, RUNNING };
 
 static enum in_rename in_rename(int tid)
 {
-    struct system_call call;
-    enum system_call_state state = system_call_of(tid, &call);
-
-    if (state != SYSCALL_KNOWN)
-        return state == SYSCALL_RUNNING ? RUNNING : NOT_KNOWN;
-#ifdef SYS_rename
-    if (call.number == SYS_rename)
+    switch (system_call_of(tid).kind) {
+    case SYSCALL_UNKNOWN:
+    case SYSCALL_WORKER:
+        return NOT_KNOWN;
+    case SYSCALL_RUNNING:
+        return RUNNING;
+    case SYSCALL_RENAME:
         return IN_RENAME;
-#endif
-#ifdef SYS_renameat
-    if (call.number == SYS_renameat)
-        return IN_RENAME;
-#endif
-    if (call.number != SYS_renameat2)
+    case SYSCALL_EXCHANGE:
+        return IN_EXCHANGE;
+    default:
         return NOT_IN_RENAME;
-    return call.args[4] & RENAME_EXCHANGE ? IN_EXCHANGE : IN_RENAME;
+    }
 }
 
 /* The caller's system call is visible only once it sleeps. */

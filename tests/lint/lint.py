@@ -91,6 +91,11 @@ KEY_READERS = (
     'src/csi/controller/command.c',  # the output of commands
 )
 
+# Another thread's files in /proc can wait for that thread, so the FUSE daemon reads them only through src/fuse/proc.c. libfuse's
+# fuse_req_getgroups() reads one too. The other files named here run in the supervisor and the holder, which serve no requests.
+FOREIGN_PROC = re.compile(r'"[^"]*(?<![\w.])/proc\b(?!/(self|thread-self|sys)\b)[^"]*"|\bfuse_req_getgroups\(')
+PROC_READERS = ('src/fuse/proc.c', 'src/fuse/held_mount.c', 'src/fuse/supervise.c')
+
 LINE_MAX = 140  # the style asks for 100; this is where it hurts
 FILE_MAX = 1000
 
@@ -196,6 +201,14 @@ def check_key_reads(path, code):
                 complain('layers', f'{path}:{n}', f'{m.group(1)}() reads JSON by key; use a field table (common/status/table.h)')
 
 
+def check_proc(path, text):
+    if not path.startswith(('src/fuse/', 'src/client/')) or path in PROC_READERS:
+        return
+    for n, line in enumerate(text.split('\n'), 1):
+        if m := FOREIGN_PROC.search(line):
+            complain('layers', f'{path}:{n}', f'{m.group(0)} bypasses fuse/proc.h, and can deadlock the mount')
+
+
 def check_purity(path, code):
     if path.split('/')[1] not in LOGIC or path.endswith('/main.c'):
         return
@@ -294,6 +307,7 @@ def main():
             check_lookups(path, code)
             check_places(path, code)
             check_key_reads(path, code)
+            check_proc(path, text)
             check_purity(path, code)
         check_form(path, text, code)
     check_client_calls()
