@@ -38,9 +38,10 @@ enum tc_size_change {
 /* What the system call behind a write of the kernel says beyond the request. */
 enum tc_write_origin {
     TC_ORIGIN_PENDING, /* It cannot be seen yet, so ask again shortly. */
-    TC_ORIGIN_PLAIN,   /* nothing, or it is not known */
+    TC_ORIGIN_PLAIN,   /* nothing */
     TC_ORIGIN_APPEND,  /* RWF_APPEND */
     TC_ORIGIN_ASYNC,   /* AIO or io_uring */
+    TC_ORIGIN_UNKNOWN, /* The caller cannot be inspected. */
 };
 
 struct tc_client_config {
@@ -339,6 +340,8 @@ bool tc_may_undo_write(const struct tc_file *f, uint64_t size);
 bool tc_may_be_kernel_size(const struct tc_file *f, uint64_t size);
 /* Carries out such a truncation as far as it removes only the last writes through @f (PROTOCOL 5.8). IO: the file has another size. */
 struct tc_call *tc_undo_write(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, tc_entry_fn *fn, void *arg);
+/* For a caller that cannot be inspected: tc_undo_write() if the size is the kernel's own, and otherwise an ordinary truncation. */
+struct tc_call *tc_truncate_unseen(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, tc_entry_fn *fn, void *arg);
 /* A page written back by the kernel for a shared mapping: never waits (docs/internals/FUSE.md 3.2). */
 struct tc_call *tc_write_mapped(struct tc_client *c, uint64_t ino, struct buf *data, size_t data_off, size_t len,
                                 uint64_t off, tc_write_fn *fn, void *arg);

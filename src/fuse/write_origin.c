@@ -14,17 +14,31 @@ struct truncate {
 };
 
 /*
- * Only the system call reveals a write that failed before the kernel sent it, for example with EFAULT. A worker of io_uring has none, but
- * it writes far more often than it truncates.
+ * Only the system call reveals a write that failed before the kernel sent it, for example with EFAULT. io_uring leaves truncations to its
+ * workers, so the thread that submits can only be writing. A worker has no system call, but it writes far more often than it truncates.
  */
 static bool is_undo(const struct fop *op, uint64_t size, enum system_call_kind call)
 {
-    if (call == SYSCALL_TRUNCATE)
-        return false;
-    /* io_uring leaves truncations to its workers, so the thread that submits can only be writing. */
     if (call == SYSCALL_WRITE || call == SYSCALL_APPEND || call == SYSCALL_SUBMIT)
         return true;
     return tc_may_undo_write(op->file, size) || (call == SYSCALL_WORKER && tc_may_be_kernel_size(op->file, size));
+}
+
+static void size_lowered(void *arg TC_UNUSED, int status TC_UNUSED)
+{
+}
+
+/* The client has raised a size that was too small. The kernel accepts a smaller one only after the reply. */
+static void undo_ended(void *arg, int status, const struct tc_entry *e)
+{
+    struct fop *op = arg;
+    struct tc_client *client = op->m->client;
+    uint64_t ino = op->ino;
+    bool too_large = status == -TC_E_IO && !tc_size_only_grows(op->file);
+
+    ((const struct truncate *)op->state)->done(op, status, e);
+    if (too_large)
+        (void)tc_size_update(client, ino, TC_OPEN_WRITE, size_lowered, NULL);
 }
 
 static void truncate_decide(struct env_timer *timer)
@@ -35,10 +49,12 @@ static void truncate_decide(struct env_timer *timer)
 
     if (call == SYSCALL_RUNNING && ++op->waits < WAITS_MAX)
         env_timer_set(op->m->env, timer, env_now(op->m->env) + op->waits * ASK_LATER_NS);
-    else if (is_undo(op, t->set.size, call))
-        op->call = tc_undo_write(op->m->client, op->file, &t->set, t->done, op);
-    else
+    else if (call == SYSCALL_TRUNCATE)
         op->call = tc_file_setattr(op->m->client, op->file, &t->set, t->done, op);
+    else if (is_undo(op, t->set.size, call))
+        op->call = tc_undo_write(op->m->client, op->file, &t->set, undo_ended, op);
+    else
+        op->call = tc_truncate_unseen(op->m->client, op->file, &t->set, undo_ended, op);
 }
 
 static void truncate_ask_again(struct env_timer *timer)
@@ -64,15 +80,19 @@ enum tc_write_origin write_origin(void *fop)
 {
     const struct fop *op = fop;
     struct system_call call = system_call_of(op->tid);
+    uint64_t ino;
 
     switch (call.kind) {
+    case SYSCALL_UNKNOWN:
+        return TC_ORIGIN_UNKNOWN;
     case SYSCALL_RUNNING:
         return TC_ORIGIN_PENDING;
     case SYSCALL_WORKER:
     case SYSCALL_SUBMIT:
         return TC_ORIGIN_ASYNC;
     case SYSCALL_APPEND: /* A direct write may be asynchronous, and its thread may be appending to another file by now. */
-        return op->paged || proc_descriptor_inode(op->tid, call.fd) == op->ino ? TC_ORIGIN_APPEND : TC_ORIGIN_PLAIN;
+        ino = op->paged ? op->ino : proc_descriptor_inode(op->tid, call.fd);
+        return ino == op->ino ? TC_ORIGIN_APPEND : ino ? TC_ORIGIN_PLAIN : TC_ORIGIN_UNKNOWN;
     default:
         return TC_ORIGIN_PLAIN;
     }

@@ -6,11 +6,12 @@ executable('relay-driver', 'programs/relay-driver.c', dependencies: [admin_dep, 
 executable('library-threads', 'programs/library-threads.c', dependencies: [libtercet_dep, threads_dep])
 executable('liar', 'programs/liar.c', dependencies: [admin_dep])
 executable('class-driver', 'programs/class-driver.c', dependencies: [admin_dep])
+executable('call-32', 'programs/call-32.c', override_options: ['b_sanitize=none'])
 if have_csi
   executable('csi-driver', 'programs/csi-driver.c', dependencies: [csi_dep])
 endif
 foreach source : ['fake-clock.c', 'slow-sync.c', 'programs/hosts.c', 'programs/bad-readdir.c', 'programs/slow-notify.c',
-    'programs/lockless-notify.c', 'programs/old-kernel.c', 'programs/die-after-reply.c']
+    'programs/lockless-notify.c', 'programs/old-kernel.c', 'programs/old-proc.c', 'programs/die-after-reply.c']
   shared_library(import('fs').stem(source), source, override_options: ['b_sanitize=none'])
 endforeach
 

@@ -16,6 +16,7 @@
 
 EXPORTED long transfer_aio(bool writes, int fd, const struct iovec *iov, int segments, int64_t offset, int flags);
 EXPORTED long transfer_uring(bool writes, int fd, const struct iovec *iov, int segments, int64_t offset, int flags, bool in_worker);
+EXPORTED long truncate_uring(int fd, int64_t size);
 EXPORTED long overwrite_and_append(int fd, const struct iovec *first, const struct iovec *last);
 
 long transfer_aio(bool writes, int fd, const struct iovec *iov, int segments, int64_t offset, int flags)
@@ -47,29 +48,24 @@ long transfer_aio(bool writes, int fd, const struct iovec *iov, int segments, in
     return r < 0 ? r : (long)event.res;
 }
 
-/* With @in_worker, a kernel thread makes the call, and there is no nonblocking attempt before it. */
-long transfer_uring(bool writes, int fd, const struct iovec *iov, int segments, int64_t offset, int flags, bool in_worker)
-{
-    static _Thread_local struct io_uring ring;
-    static _Thread_local pid_t owner;
-    struct io_uring_sqe *request;
-    struct io_uring_cqe *completion;
-    int r;
+static _Thread_local struct io_uring ring;
 
-    if (owner != getpid()) {
-        r = io_uring_queue_init(1, &ring, 0);
-        if (r < 0)
-            return r;
+static int ring_open(void)
+{
+    static _Thread_local pid_t owner;
+    int r = owner == getpid() ? 0 : io_uring_queue_init(1, &ring, 0);
+
+    if (r == 0)
         owner = getpid();
-    }
-    request = io_uring_get_sqe(&ring);
-    if (segments)
-        io_uring_prep_rw(writes ? IORING_OP_WRITEV : IORING_OP_READV, request, fd, iov, (unsigned)segments, (uint64_t)offset);
-    else
-        io_uring_prep_rw(writes ? IORING_OP_WRITE : IORING_OP_READ, request, fd, iov->iov_base, (unsigned)iov->iov_len, (uint64_t)offset);
-    request->rw_flags = flags;
-    io_uring_sqe_set_flags(request, in_worker ? IOSQE_ASYNC : 0);
-    r = io_uring_submit(&ring);
+    return r;
+}
+
+/* Submits the prepared request, and returns its result. */
+static long ring_run(void)
+{
+    struct io_uring_cqe *completion;
+    int r = io_uring_submit(&ring);
+
     if (r < 0)
         return r;
     do
@@ -80,6 +76,36 @@ long transfer_uring(bool writes, int fd, const struct iovec *iov, int segments, 
     r = completion->res;
     io_uring_cqe_seen(&ring, completion);
     return r;
+}
+
+/* With @in_worker, a kernel thread makes the call, and there is no nonblocking attempt before it. */
+long transfer_uring(bool writes, int fd, const struct iovec *iov, int segments, int64_t offset, int flags, bool in_worker)
+{
+    struct io_uring_sqe *request;
+    int r = ring_open();
+
+    if (r < 0)
+        return r;
+    request = io_uring_get_sqe(&ring);
+    if (segments)
+        io_uring_prep_rw(writes ? IORING_OP_WRITEV : IORING_OP_READV, request, fd, iov, (unsigned)segments, (uint64_t)offset);
+    else
+        io_uring_prep_rw(writes ? IORING_OP_WRITE : IORING_OP_READ, request, fd, iov->iov_base, (unsigned)iov->iov_len, (uint64_t)offset);
+    request->rw_flags = flags;
+    io_uring_sqe_set_flags(request, in_worker ? IOSQE_ASYNC : 0);
+    return ring_run();
+}
+
+/* Before Linux 6.9, this fails with EINVAL. */
+long truncate_uring(int fd, int64_t size)
+{
+    enum { OP_FTRUNCATE = 55 }; /* IORING_OP_FTRUNCATE, which is newer than the headers that we build with */
+    int r = ring_open();
+
+    if (r < 0)
+        return r;
+    io_uring_prep_rw(OP_FTRUNCATE, io_uring_get_sqe(&ring), fd, NULL, 0, (uint64_t)size);
+    return ring_run();
 }
 
 /* Submits a write of @first at offset 0, and appends @last while that is in flight. Returns the total count. */

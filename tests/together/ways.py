@@ -36,7 +36,7 @@ libc.mmap64.restype = ctypes.c_ssize_t
 @functools.cache
 def async_library():
     library = ctypes.CDLL(BUILD + '/tests/together/libasync-io.so')
-    library.transfer_aio.restype = library.transfer_uring.restype = ctypes.c_long
+    library.transfer_aio.restype = library.transfer_uring.restype = library.truncate_uring.restype = ctypes.c_long
     return library
 
 

@@ -136,6 +136,13 @@ uint64_t tc_size_before_write(const struct tc_file *f, uint64_t off)
     return MIN(kernel_size_for_writer(f->ino).min, off);
 }
 
+struct size_bounds kernel_size_recent(const struct inode *i)
+{
+    struct size_bounds now = {MAX(i->kernel.size_min, i->kernel.written_size), i->kernel.size_max};
+
+    return update_pending(i) ? kernel_size_for_writer(i) : now;
+}
+
 void kernel_size_write_ended(struct inode *i)
 {
     if (update_pending(i))

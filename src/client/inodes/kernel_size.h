@@ -31,6 +31,8 @@ struct size_bounds {
 };
 struct size_bounds kernel_size_for_writer(const struct inode *i);
 void kernel_size_write_ended(struct inode *i);
+/* The same without the sizes that a completed update has replaced. */
+struct size_bounds kernel_size_recent(const struct inode *i);
 /* Discards the bounds, so that the next use of the size needs an update. */
 void kernel_size_unknown(struct tc_client *c, struct inode *i);
 void kernel_size_expired(struct tc_client *c, struct inode *i); /* the lease has ended */

@@ -9,7 +9,8 @@ bool series_request(struct tc_file *f, uint64_t off, size_t len, bool append)
     struct size_bounds kernel = kernel_size_for_writer(i);
     bool failed = f->flags & FILE_WRITE_FAILED;
     /* A call that appends begins at the kernel's size, which another client may have moved to the end of a failed call. */
-    bool continues = s->next && off == s->next && !(failed && append && (off == i->kernel.size_min || off == i->kernel.size_max));
+    bool restarts = failed && (append || s->refused) && (off == i->kernel.size_min || off == i->kernel.size_max);
+    bool continues = s->next && off == s->next && !restarts;
 
     if (!continues && (s->next || !failed)) { /* After a takeover, this may be any part of the call that failed. */
         s->size_min = append ? off : kernel.min;
@@ -19,6 +20,22 @@ bool series_request(struct tc_file *f, uint64_t off, size_t len, bool append)
     s->may_append = (continues && s->may_append) || (off >= kernel.min && off <= kernel.max);
     s->next = off + len;
     return continues;
+}
+
+struct series_position series_position(const struct inode *i, uint64_t position)
+{
+    struct size_bounds kernel = kernel_size_recent(i);
+
+    return (struct series_position){.is_kernel_size = kernel.max != UINT64_MAX && (position == kernel.min || position == kernel.max),
+                                    .exact = kernel.min == kernel.max, .kernel_max = kernel.max};
+}
+
+/* A local truncation can leave the upper bound above the true size, without any other client having changed the file. */
+bool series_position_outdated(const struct inode *i, struct series_position p, uint64_t position)
+{
+    uint64_t size = i->x->rec->size;
+
+    return p.is_kernel_size && (p.exact ? position != size : size > p.kernel_max || (size < p.kernel_max && position < size));
 }
 
 static bool owns_end(const struct tc_file *f)
@@ -44,9 +61,10 @@ void series_written(struct tc_file *f, bool displaced)
 void series_set_error(struct tc_file *f, int error)
 {
     f->series.error = error;
+    f->series.refused = f->series.refused && error;
     f->flags = error ? f->flags | FILE_WRITE_FAILED : f->flags & ~FILE_WRITE_FAILED;
     takeover_save_errors(f);
-    if (error) /* The kernel may not count the parts that succeeded. */
+    if (error && !f->series.refused) /* The kernel may not count the parts that succeeded. */
         kernel_size_may_fall(f->ino, f->series.size_min);
 }
 

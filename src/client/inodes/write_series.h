@@ -18,11 +18,24 @@ struct write_series {
     uint64_t next;     /* where the last request ended, by the kernel's offsets; 0 if that is not known */
     uint64_t size_min; /* The kernel's size was at least this when the series began. */
     bool may_append;   /* The last request may have come from a call with RWF_APPEND. */
+    bool refused;      /* A request has failed because it may have been such a call, and the kernel's size was raised first. */
     int error;         /* why FILE_WRITE_FAILED is set; 0 after a takeover */
     /* While the file has this size and mtime, only this series has written at or beyond own_from. */
     uint64_t own_from, size, mtime;
     struct write_call *appends; /* the possible appends that have no offset yet, in order of arrival (write.c) */
 };
+
+/* What the position in a request says about its origin, for a caller whose system call is unknown. */
+struct series_position {
+    bool is_kernel_size; /* It is a size that the kernel has been given, so the kernel may have chosen it. */
+    bool exact;          /* The kernel can have had no other size. */
+    uint64_t kernel_max;
+};
+
+/* Call it when the request arrives. */
+struct series_position series_position(const struct inode *i, uint64_t position);
+/* Whether the kernel may have chosen the position without knowing the file's true size. The write lease must be held. */
+bool series_position_outdated(const struct inode *i, struct series_position p, uint64_t position);
 
 /* Records the arrival of a request. Returns whether it continues the series. */
 bool series_request(struct tc_file *f, uint64_t off, size_t len, bool append);

@@ -173,6 +173,9 @@ struct setattr_call {
     bool sent;
     bool to_open;       /* a truncate that is part of an open */
     bool undoes;        /* tc_undo_write() */
+    bool unseen;        /* tc_truncate_unseen(), which may turn out to be an ordinary truncation */
+    struct series_position position;
+    bool undo_refused;  /* It fails once the kernel's size has been raised. */
     uint64_t undo_to;   /* the size that it was asked for */
     bool crowded;       /* The truncation history was full, so the call must first get the write lease and make space in it. */
     uint64_t epoch;     /* of the write lease under which a truncate was sent; 0 if none was held */

@@ -6,6 +6,7 @@
  * that blocks sent meanwhile carry them. A truncate under X first awaits what is in flight and holds back
  * what is not; the answer's epoch is that of all later blocks. Without X it takes X in the same entry.
  */
+#include "client/inodes/kernel_size.h"
 #include "client/ops/ops.h"
 #include "client/writeback/writeback.h"
 
@@ -234,11 +235,22 @@ static bool undo_waits(struct setattr_call *s)
 
     if (lease_need_x(call, i))
         return true;
+    if (s->unseen && s->undo_to != i->x->rec->size && !series_position_outdated(i, s->position, s->undo_to)) {
+        s->undoes = false;
+        return false;
+    }
+    s->unseen = false;
     s->set.size = series_undo_size(call->file, s->undo_to);
     s->set.if_epoch = i->x->rec->epoch;
     if (s->set.size < i->x->rec->size)
         return false;
-    entry_finish(&s->e, i);
+    /* If this was ftruncate(), the caller's next attempt must not look like an undo again. */
+    if (!s->undo_refused && s->set.size > s->undo_to) {
+        s->undo_refused = true;
+        kernel_size_catch_up(call->c, i, false);
+    }
+    if (!s->undo_refused || !kernel_size_wait_write(call, false))
+        entry_finish(&s->e, i);
     return true;
 }
 
@@ -288,6 +300,8 @@ static void setattr_answer(struct tc_call *call, int status)
     const struct setattr_call *s = container_of(call, struct setattr_call, e.call);
     bool incomplete = s->undoes && (status == -TC_E_CHANGED || (status == 0 && s->set.size != s->undo_to));
 
+    if (s->undoes && call->ino)
+        kernel_size_write_ended(call->ino);
     entry_answer(call, incomplete ? -TC_E_IO : status);
     if (call->file) /* This follows the reply, because a daemon that takes over must decide an unanswered request the same way. */
         series_set_error(call->file, 0);
@@ -329,15 +343,28 @@ struct tc_call *tc_file_setattr(struct tc_client *c, struct tc_file *f, const st
     return setattr_start(call, set, false, fn);
 }
 
-struct tc_call *tc_undo_write(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, tc_entry_fn *fn, void *arg)
+static struct tc_call *undo_start(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, bool unseen, tc_entry_fn *fn,
+                                  void *arg)
 {
     struct tc_call *call = call_op(&c->calls, &setattr_kind, arg);
     struct setattr_call *s = container_of(call, struct setattr_call, e.call);
 
     call->file = file_ref(f);
-    s->undoes = true;
+    s->position = series_position(f->ino, set->size);
+    s->unseen = unseen;
+    s->undoes = !unseen || s->position.is_kernel_size;
     s->undo_to = set->size;
     return setattr_start(call, set, false, fn);
+}
+
+struct tc_call *tc_undo_write(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, tc_entry_fn *fn, void *arg)
+{
+    return undo_start(c, f, set, false, fn, arg);
+}
+
+struct tc_call *tc_truncate_unseen(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, tc_entry_fn *fn, void *arg)
+{
+    return undo_start(c, f, set, true, fn, arg);
 }
 
 struct tc_call *tc_setattr(struct tc_client *c, const struct setattr_req *set, tc_entry_fn *fn, void *arg)

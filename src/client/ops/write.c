@@ -37,6 +37,9 @@ struct write_call {
     struct waitq turn;              /* It waits here until it is the first of those. */
     enum tc_write_origin origin;
     unsigned origin_waits;
+    struct series_position position;
+    bool refused;      /* See overwrite_refused(). */
+    size_t unused_len; /* So many of the bytes that it would replace are known to be zeros. */
     struct env_timer origin_timer;
     struct syncing sync; /* with TC_OPEN_SYNC */
     struct reservation_wait reach;
@@ -220,7 +223,7 @@ static bool append_waits(struct write_call *w)
         call_wait(call, &w->turn);
         return true;
     }
-    if (!w->append || !w->continues || !call->file->series.error)
+    if (!(w->append || call->file->series.refused) || !w->continues || !call->file->series.error)
         return false;
     call_finish(call, call->file->series.error);
     return true;
@@ -254,7 +257,7 @@ static bool origin_waits(struct write_call *w)
     if (c->cfg.write_origin && ++w->origin_waits < (w->direct ? ORIGIN_WAITS_DIRECT : ORIGIN_WAITS_PAGED))
         w->origin = c->cfg.write_origin(w->w.call.arg);
     else
-        w->origin = TC_ORIGIN_PLAIN;
+        w->origin = c->cfg.write_origin ? TC_ORIGIN_UNKNOWN : TC_ORIGIN_PLAIN;
     if (w->origin != TC_ORIGIN_PENDING)
         return false;
     w->origin_timer.fn = origin_ask_again;
@@ -262,17 +265,67 @@ static bool origin_waits(struct write_call *w)
     return true;
 }
 
+/* Sets w->refused if the write would replace any byte other than zero. Returns true if the call waits for a block. */
+static bool overwrite_check_waits(struct write_call *w)
+{
+    struct inode *i = w->w.call.ino;
+    uint64_t end = MIN(w->off + w->len, MIN(i->x->rec->size, i->x->rec->data_end));
+
+    for (uint64_t at = w->off + w->unused_len; at < end && !w->refused; at = w->off + w->unused_len) {
+        size_t len = (size_t)MIN(end - at, BLOCK_SIZE - at % BLOCK_SIZE);
+        const uint8_t *block;
+
+        if (!local_block(i, at / BLOCK_SIZE, &block)) {
+            if (!map_wait(&w->w.call.c->link, &w->w.call, i->barrier))
+                block_fetch(&w->w.call, i, at / BLOCK_SIZE);
+            return true;
+        }
+        for (size_t n = 0; block && n < len && !w->refused; n++)
+            w->refused = block[at % BLOCK_SIZE + n] != 0;
+        w->unused_len += len;
+    }
+    return false;
+}
+
+/*
+ * A write of an unknown caller at the kernel's outdated size may be an append, so it must not replace what another client has put there. It
+ * fails once the kernel has the true size, which makes a second attempt unambiguous. Returns true if the call waits or has failed.
+ */
+static bool overwrite_refused(struct write_call *w)
+{
+    struct tc_call *call = &w->w.call;
+
+    if (!w->refused) {
+        if (!series_position_outdated(call->ino, w->position, w->off))
+            return false;
+        if (overwrite_check_waits(w))
+            return true;
+        if (!w->refused)
+            return false;
+        LOG_WARN("client", "refused a write over another client's data, because it may be an append and its caller cannot be inspected",
+                 "ino=%lu offset=%lu", (unsigned long)call->ino->ino, (unsigned long)w->off);
+        kernel_size_catch_up(call->c, call->ino, w->direct);
+    }
+    if (kernel_size_wait_write(call, w->direct))
+        return true;
+    call->file->series.refused = w->direct;
+    call_finish(call, -TC_E_IO);
+    return true;
+}
+
 /*
  * RWF_APPEND arrives as an ordinary write at the kernel's size. The difference matters only if the file ends elsewhere. Returns true if the
- * call waits.
+ * call waits or has failed.
  */
 static bool append_decide(struct write_call *w)
 {
     struct tc_call *call = &w->w.call;
 
+    if (w->refused)
+        return overwrite_refused(w);
     if (w->append || !w->prev || w->off == takeover_append_offset(call->c, w->data, call->ino->x->rec->size))
         return false;
-    if (origin_waits(w))
+    if (origin_waits(w) || (w->origin == TC_ORIGIN_UNKNOWN && overwrite_refused(w)))
         return true;
     w->append = w->origin == TC_ORIGIN_APPEND;
     if (w->append)
@@ -437,6 +490,7 @@ struct tc_call *tc_write_with(struct tc_client *c, struct tc_file *f, struct buf
     w->w.kill_priv = flags & TC_WRITE_KILL_PRIV;
     w->from_kernel = flags & (TC_WRITE_PAGED | TC_WRITE_DIRECT);
     w->direct = flags & TC_WRITE_DIRECT;
+    w->position = series_position(f->ino, off);
     w->continues = w->from_kernel && series_request(f, off, len, w->append);
     if (w->append || (w->from_kernel && f->series.may_append))
         DL_APPEND(f->series.appends, w);

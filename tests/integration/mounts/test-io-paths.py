@@ -54,7 +54,7 @@ def blind_mount(c, name):
     return mount
 
 
-def refused_direct_writes(mine, theirs):
+def refused_direct_writes(mine, theirs, blind):
     """Both paths lead to one file below a quota of 5 MiB. The first part of each refused call fits."""
     data = os.urandom(4 * MIB)
     with opened(mine, os.O_WRONLY | os.O_CREAT | os.O_DIRECT) as fd:
@@ -70,7 +70,10 @@ def refused_direct_writes(mine, theirs):
 
         os.ftruncate(fd, 0)
         write(theirs, data)
-        os.ftruncate(fd, 0)     # The kernel sends exactly the request with which it undoes a write.
+        # The kernel sends exactly the request with which it undoes a write, so only the system call shows the difference.
+        if blind:
+            assert fails_with(errno.EIO, os.ftruncate, fd, 0) and content(theirs) == data
+        os.ftruncate(fd, 0)
         assert content(theirs) == b''
 
 
@@ -92,8 +95,9 @@ def failed_writes(c, near, far):
     for n, mount in enumerate((near, blind_mount(c, 'blind'))):
         os.mkdir('%s/quota-%d' % (far.path, n))
         c.tercet('quota', 'set', '%s/quota-%d' % (far.path, n), '--bytes=5M')
-        for check in (refused_direct_writes, truncate_after_short_append):
-            check(*('%s/quota-%d/file' % (m.path, n) for m in (mount, far)))
+        paths = ['%s/quota-%d/file' % (m.path, n) for m in (mount, far)]
+        refused_direct_writes(*paths, blind=mount is not near)
+        truncate_after_short_append(*paths)
 
 
 @suite.case
