@@ -286,12 +286,13 @@ class Run:
         expect({outcome(got), outcome(late_error)} <= {'success', error}, 'wrong error', '%s, and then %s' % (got, late_error))
         synchronous = 'SYNC' in slot.flags + how.get('flags', '')
         partial = late_error or may_be_split(way, size, **how) or file.stored_by or self.full and synchronous
-        self.settle_write(file, old, start, data, 0 if late_error or got == error else got, partial)
+        self.settle_write(file, old, start, data, 0 if late_error or got == error else got, partial)  # Promise: failed-write
         if error == 'EDQUOT':
             expect(file.size() <= max(file.limit, len(old)), 'the quota was exceeded', file.size())
             if way in ways.ASYNCHRONOUS and 'APPEND' in slot.flags and got == error:
                 return got      # The kernel would turn a short count into EIO.
             if not fcntl.fcntl(slot.real.fd, fcntl.F_GETFL) & os.O_DIRECT and way != 'copy_file_range':
+                # Promise: quota-write
                 same(got, max(0, max(file.limit, len(old)) - start) or error, 'a write did not stop exactly at the quota')
         return late_error or got
 

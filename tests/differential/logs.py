@@ -110,6 +110,7 @@ class Round:
                 progress = time.monotonic()
             may_lag = stops_at_cached_size(way, role.flags) and way not in ways.MAPPINGS and not role.lock
             may_lag = may_lag and time.monotonic() < progress + testbed.SIZE_POLL_SECONDS
+            # Promise: size-after-append
             expect(len(data) >= promised or may_lag, 'a read ended early', '%d of %d bytes at %d' % (len(data), promised, len(seen)))
             seen += data
             time.sleep(random.random() * role.pause + 0.02 * (way == 'copy_file_range'))    # Each copy creates a file.

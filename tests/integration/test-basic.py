@@ -18,7 +18,7 @@ def names(mnt):
     os.rename(mnt + '/n/a', mnt + '/n/d/c')
     assert not os.path.exists(mnt + '/n/a') and open(mnt + '/n/d/c').read() == 'one'
     os.symlink('../b', mnt + '/n/d/s')
-    assert open(mnt + '/n/d/s').read() == 'one' and os.readlink(mnt + '/n/d/s') == '../b'
+    assert open(mnt + '/n/d/s').read() == 'one' and os.readlink(mnt + '/n/d/s') == '../b'  # Promise: local-features
     for call, want in ((lambda: os.rmdir(mnt + '/n/d'), 39), (lambda: os.mkdir(mnt + '/n'), 17),
                        (lambda: os.unlink(mnt + '/n/none'), 2), (lambda: os.rmdir(mnt + '/n/b'), 20),
                        (lambda: os.rename(mnt + '/n', mnt + '/n/d/x'), 22), (lambda: open(mnt + '/n/' + 'x' * 256, 'w'), 36),
@@ -65,7 +65,7 @@ def data(mnt):
     want = want[:4094] + b'ABCD' + want[4098:] + b'tail'
     assert open(p, 'rb').read() == want
     os.setxattr(p, 'user.test', b'value')
-    assert os.getxattr(p, 'user.test') == b'value' and os.listxattr(p) == ['user.test']
+    assert os.getxattr(p, 'user.test') == b'value' and os.listxattr(p) == ['user.test']  # Promise: local-features
     os.removexattr(p, 'user.test')
     os.utime(p, ns=(1500000000123456789, 1600000000987654321))
     st = os.stat(p)
@@ -76,7 +76,7 @@ def data(mnt):
         f.truncate(1 << 30)
         f.seek(1 << 29)
         f.write(b'!')
-    assert os.stat(mnt + '/sparse').st_blocks * 512 < 1 << 20
+    assert os.stat(mnt + '/sparse').st_blocks * 512 < 1 << 20  # Promise: local-features
     with open(mnt + '/sparse', 'rb') as f:
         f.seek((1 << 29) - 1)
         assert f.read(3) == b'\0!\0'

@@ -38,7 +38,7 @@ def during_copy(c, tree, mnt, what, fn):
     copier.ending = True
     copier.join(240)
     assert not copier.is_alive(), '%s: the copy hangs' % what
-    assert copier.error is None, '%s: %s' % (what, copier.error)
+    assert copier.error is None, '%s: %s' % (what, copier.error)  # Promise: one-node-down, leader-fails
     sh('rm -rf %s/copy*' % mnt)
     c.wait_healthy(60)
     print('ok: %s (%d copies)' % (what, copier.rounds))

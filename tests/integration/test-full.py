@@ -124,7 +124,7 @@ def all_full(c, m, rnd):
             refused += 1
             if refused > 5:
                 break
-    assert refused
+    assert refused  # Promise: disks-full
     print('small ones too')
     assert all(d.alive() for d in c.daemons.values())
     check(sums)

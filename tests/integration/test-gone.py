@@ -61,10 +61,11 @@ def survivor(c, rnd):
     wait_until('storage 3 alone', lambda: len([p for p in c.problems() if 'is down' in p['what']]) == 2, 30, 0.2)
     name = wait_until('a brief read',      # on a slow machine it may time out
                       lambda: next((n for n in ('/clean', '/clean2') if not fails(lambda: get(brief.path + n))), None), 30)
-    assert get(m.path + name) == clean
+    assert get(m.path + name) == clean  # Promise: two-replicas-down
     wait_until('the same bytes by a brief read', lambda: get(brief.path + name) == clean, 30)
     print('ok: a clean file is read from one copy')
     begin = time.monotonic()
+    # Promise: two-replicas-down, blocked-operations
     assert fails(lambda: get(brief.path + '/changed')), 'one copy of three answered for a file that is not clean'
     took = time.monotonic() - begin
     assert took >= 1.5, took
@@ -80,7 +81,7 @@ def survivor(c, rnd):
     assert not got and writer.poll() is None
     c.daemons['storage-1'].start()
     reader.join(60)
-    assert writer.wait(60) == 0 and got == [want], (got, want)
+    assert writer.wait(60) == 0 and got == [want], (got, want)  # Promise: two-replicas-down, blocked-operations
     wait_until('goes on', lambda: get(brief.path + '/changed') == want, 30, 0.2)
     c.daemons['storage-2'].start()
     c.wait_healthy(60)

@@ -74,7 +74,7 @@ def table(near, far, kind):
     path = 'table-' + kind
     fd = os.open('%s/%s' % (near, path), os.O_RDWR | os.O_CREAT)
     o = Other('%s/%s' % (far, path))
-    assert o.ask('lock', kind, 'w') and not lock(fd, kind, 'w') and not lock(fd, kind, 'r')
+    assert o.ask('lock', kind, 'w') and not lock(fd, kind, 'w') and not lock(fd, kind, 'r')  # Promise: local-features, locks-exclude
     if kind == 'posix':
         found = struct.unpack('hhqqi4x', fcntl.fcntl(fd, fcntl.F_GETLK, struct.pack('hhqqi4x', fcntl.F_WRLCK, 0, 5, 1, 0)))
         assert found[0] == fcntl.F_WRLCK and found[2] == 0 and found[3] == 0, found
@@ -92,7 +92,7 @@ def table(near, far, kind):
             o.kill()
         else:
             assert o.ask(end, kind, 'u') if end == 'lock' else o.ask(end)
-        assert waiter.hear()
+        assert waiter.hear()  # Promise: close-releases-flock
         assert not lock(fd, kind, 'w')
         waiter.kill()
     assert lock(fd, kind, 'w', True)
@@ -152,7 +152,7 @@ def interrupted(near, far, kind, restart):
         wait_until('the end of the wait', interrupt)  # The first signal may come before the call.
     assert o.ask('lock', kind, 'u')
     waiter.join(30)
-    assert result == [0 if restart else errno.EINTR], result
+    assert result == [0 if restart else errno.EINTR], result  # Promise: interrupted-wait
     assert o.ask('lock', kind, 'w', not restart) is (not restart)
     signal.set_wakeup_fd(-1)
     signal.signal(signal.SIGALRM, old)
@@ -232,7 +232,7 @@ def own(c, near):
     fd = os.open(near + '/own', os.O_RDWR | os.O_CREAT)
     first, second = Other(m.path + '/own'), Other(m.path + '/own')
     for kind in KINDS:
-        assert first.ask('lock', kind, 'w') and not second.ask('lock', kind, 'w') and lock(fd, kind, 'w')
+        assert first.ask('lock', kind, 'w') and not second.ask('lock', kind, 'w') and lock(fd, kind, 'w')  # Promise: locks-exclude
         assert first.ask('lock', kind, 'u') and lock(fd, kind, 'u')
     first.kill()
     second.kill()
@@ -268,7 +268,7 @@ def deadlock(near, far):
     ready = multiprocessing.connection.wait([a.pipe, b.pipe], 30)
     assert len(ready) == 1, '%d of 2 were told' % len(ready)
     told, other = (a, b) if ready[0] is a.pipe else (b, a)
-    assert told.hear() == 'deadlock'
+    assert told.hear() == 'deadlock'  # Promise: deadlock
     assert told.ask('lock', 'posix', 'u') is True and other.hear() is True
     a.kill()
     b.kill()

@@ -127,7 +127,7 @@ def one_round(c, rnd, workers, seconds, kind):
     m.mount(PATIENCE)
     with Watch(m):
         for w in workers:
-            w.verify()
+            w.verify()  # Promise: fsync-durable, sync-metadata
     return [w.again() for w in workers]
 
 

@@ -45,7 +45,7 @@ def names(a, b, d):
         assert os.stat('%s%s/f%d' % (y, d, i)).st_size == len('content %d' % i)
         assert open('%s%s/f%d' % (y, d, i)).read() == 'content %d' % i
         os.rename('%s%s/f%d' % (y, d, i), '%s%s/g%d' % (y, d, i))
-        assert not os.path.exists('%s%s/f%d' % (x, d, i)) and os.path.exists('%s%s/g%d' % (x, d, i))
+        assert not os.path.exists('%s%s/f%d' % (x, d, i)) and os.path.exists('%s%s/g%d' % (x, d, i))  # Promise: same-state
     assert sorted(os.listdir(a + d)) == sorted(os.listdir(b + d)) and len(os.listdir(a + d)) == repeats(100)
 
 
@@ -71,7 +71,7 @@ def mapped(a, b):
         there = os.open(b.path + '/mapped', os.O_RDWR)
         fd = os.open(a.path + '/mapped', os.O_RDWR | (os.O_APPEND if i % 2 else 0))
         if i % 2 and LINUX < (6, 6):  # the error and the workaround that docs/reference/posix.md describes
-            assert fails_with(errno.ENODEV, mmap.mmap, fd, 10000)
+            assert fails_with(errno.ENODEV, mmap.mmap, fd, 10000)  # Promise: map-appending-file
             os.close(fd)
             fd = os.open(a.path + '/mapped', os.O_RDWR)
         m = mmap.mmap(fd, 10000)
@@ -81,6 +81,7 @@ def mapped(a, b):
             m[0:4] = b'%04d' % k
             assert os.pread(fd, 4, 0) == b'%04d' % k, 'not to be read where it was stored'
             m.flush()
+            # Promise: local-features, mapped-stores, map-appending-file
             assert os.pread(there, 4, 0) == b'%04d' % k, 'msync returned before it was there'
         os.pwrite(there, b'there', 8000)
         m[5000:5004] = b'late'
@@ -106,7 +107,7 @@ def main():
         for i in range(200):
             w, r = (fa, fb) if i % 2 else (fb, fa)
             os.pwrite(w.fileno(), b'%08d' % i * 700, 4096 * (i % 3))
-            assert os.pread(r.fileno(), 8, 4096 * (i % 3)) == b'%08d' % i, 'stale read in round %d' % i
+            assert os.pread(r.fileno(), 8, 4096 * (i % 3)) == b'%08d' % i, 'stale read in round %d' % i  # Promise: same-state
         os.ftruncate(fa.fileno(), 10)
         assert os.fstat(fb.fileno()).st_size == 10 and os.pread(fb.fileno(), 100, 0) == (b'%08d' % 198 * 2)[:10]
 
@@ -121,6 +122,7 @@ def main():
         for t in ts:
             t.join(120)
         lines = open(a + '/log', 'rb').read().splitlines()
+        # Promise: append-at-end
         assert sorted(lines) == sorted(b'%s %06d' % (w, i) for w in (b'A', b'B', b'C', b'D') for i in range(repeats(150)))
 
         # Attributes that the kernel keeps of files nobody has open: changed through the other mount, seen at once.
@@ -141,6 +143,7 @@ def main():
                 size = size // 2
                 os.truncate(x + '/kept', size)
             sx, sy = os.stat(x + '/kept'), os.stat(y + '/kept')
+            # Promise: same-state
             assert (sy.st_size, sy.st_mode, sy.st_nlink) == (sx.st_size, sx.st_mode, sx.st_nlink), 'stale in round %d' % i
             assert sy.st_size == size, 'stale size in round %d' % i
         followed(a, b)

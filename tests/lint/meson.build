@@ -10,6 +10,9 @@ test('test-reuse', find_program('test-reuse.py'), suite: 'lint', timeout: 60)
 test('reference pages', find_program('python3'),
   args: [files('reference.py'), meson.project_source_root()],
   suite: 'lint', protocol: 'tap')
+test('promises of the POSIX page', find_program('python3'),
+  args: [files('promises.py'), meson.project_source_root()],
+  suite: 'lint', protocol: 'tap')
 test('group iterator', find_program('python3'),
   args: [files('groups.py'), meson.project_source_root()],
   suite: 'lint', protocol: 'tap', timeout: 60)

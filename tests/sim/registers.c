@@ -351,7 +351,7 @@ static void judge_lost(struct shared *s, uint32_t cell, const struct zone *lost,
             judge_fail(s, cell, "a lost value was read after it was replaced", lost, &z[k]);
 }
 
-static void judge_cell(struct shared *s, uint32_t cell, struct zone *z)
+static void judge_cell(struct shared *s, uint32_t cell, struct zone *z) /* Promise: write-order */
 {
     uint32_t n = cell_zones(s, cell, z);
 

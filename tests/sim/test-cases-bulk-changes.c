@@ -286,7 +286,7 @@ static void hear_of_loss(struct actor *a)
 {
     const struct scene *s = a->arg;
 
-    ck_assert_int_eq(a_fsync_dir(a, s->n), -TC_E_IO);
+    ck_assert_int_eq(a_fsync_dir(a, s->n), -TC_E_IO); /* Promise: disconnected-metadata */
     ck_assert_int_eq(a_fsync_dir(a, s->ino), -TC_E_IO);
     ck_assert_int_eq(a_fsync_dir(a, s->ino), 0);
     ck_assert(find(a, s->n, everyday_name(4)) && a->mtime != MTIME);

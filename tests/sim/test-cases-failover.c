@@ -104,7 +104,7 @@ static bool kills(struct scene *s, uint64_t seed)
             scene_run(s, 100);
         ck_assert(loops[CREATE].steps >= steps + 10 && !s->c->failed);
         for (unsigned i = 0; i < LOOPS; i++) {
-            bool late = loops[i].longest > (i == CREATE ? ELECTION_LIMIT_MS : DATA_LIMIT_MS) * NS_PER_MS;
+            bool late = loops[i].longest > (i == CREATE ? ELECTION_LIMIT_MS : DATA_LIMIT_MS) * NS_PER_MS; /* Promise: leader-fails */
 
             if (late || getenv("TC_VERBOSE"))
                 printf("# seed %llu, kill %u, loop %u: %llu ms\n", (unsigned long long)seed, kill, i,

@@ -215,7 +215,7 @@ START_TEST(taken_lock_discards_data)
 {
     lose_lock(false, 0, write_all);
     run(OLD, second_descriptor_fails);
-    ck_assert_str_eq(contents(), "abb");
+    ck_assert_str_eq(contents(), "abb"); /* Promise: lost-lock */
 }
 END_TEST
 

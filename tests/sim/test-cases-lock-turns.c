@@ -302,7 +302,7 @@ START_TEST(oldest_first)
     for (unsigned i = 0; i < CLIENTS; i++)
         (void)call(i, 0, 9, FOREVER);
     for (unsigned i = 1; i < CLIENTS; i++)
-        ck_assert_uint_lt(pass_on(&callers[i - 1], &callers[i]), 20 * MS);
+        ck_assert_uint_lt(pass_on(&callers[i - 1], &callers[i]), 20 * MS); /* Promise: lock-order */
 }
 END_TEST
 

@@ -172,7 +172,7 @@ static void cut_off(bool registered)
     scene_run(&s, 3000);
     ck_assert_int_eq(end_of(&hands[0]), -TC_E_IO);
     ck_assert_int_eq(act(&hands[0], OP_CHMOD), -TC_E_IO);
-    ck_assert_int_eq(act(&hands[0], OP_READ), -TC_E_IO);
+    ck_assert_int_eq(act(&hands[0], OP_READ), -TC_E_IO); /* Promise: lost-lock */
     ck_assert_int_eq(lock(&hands[0], LOCK_SHARED, 100, 100), -TC_E_IO);
     ck_assert_int_eq(lock(&hands[1], LOCK_UNLOCK, 0, 9), 0);
     (void)act(&hands[0], OP_RELEASE);
@@ -197,7 +197,7 @@ START_TEST(holder_cut_off)
 END_TEST
 
 /* A mount writes under its lock, unlocks, and stands still as soon as the other has the lock: that one reads what was written. */
-static void unlocks_and_stands_still(bool registered)
+static void unlocks_and_stands_still(bool registered) /* Promise: unlock-flushes */
 {
     struct scene s;
 
@@ -226,6 +226,26 @@ END_TEST
 START_TEST(saved_before_end_of_l)
 {
     unlocks_and_stands_still(false);
+}
+END_TEST
+
+/* The data cannot be flushed. The unlock succeeds after 10 s all the same. */
+START_TEST(unlock_gives_up_its_flush)
+{
+    struct scene s;
+
+    begin(&s, 2);
+    ck_assert_int_eq(lock(&hands[0], LOCK_EXCLUSIVE, 0, 9), 0);
+    ck_assert_int_eq(lock(&hands[1], LOCK_SHARED, 0, 9), -TC_E_AGAIN);
+    ck_assert_int_eq(act(&hands[0], OP_WRITE), 0);
+    store_kill(&s.c->stores[0]);
+    store_kill(&s.c->stores[1]);
+    lock_begin(&hands[0], LOCK_UNLOCK, 0, 9, 0);
+    scene_run(&s, 9500);
+    ck_assert(hands[0].op == OP_LOCK);
+    scene_run(&s, 1000);
+    ck_assert(hands[0].op == OP_NONE && hands[0].status == 0); /* Promise: unlock-flushes */
+    ck_assert_int_eq(lock(&hands[1], LOCK_SHARED, 0, 9), 0);
 }
 END_TEST
 
@@ -561,7 +581,7 @@ START_TEST(interrupted_waits_alternate)
 END_TEST
 
 /* Signals keep restarting one of the waits, or both, long before it could prove anything. */
-START_TEST(deadlock_of_restarted_waits)
+START_TEST(deadlock_of_restarted_waits) /* Promise: deadlock, interrupted-wait */
 {
     for (unsigned n = 0; n < 4; n++) {
         struct scene s;
@@ -680,7 +700,7 @@ int main(void)
                                   saved_before_unlock, saved_before_end_of_l, only_member_stands_still, cancelled_and_again,
                                   closed_and_again, interrupted_waits_alternate, repeated_polls_prove_nothing, dead_waiter_is_no_deadlock,
                                   deadlock_of_three_outlives_the_leader, deadlock_beside_a_busy_owner, deadlock_with_an_older_client,
-                                  cancelled_conversion, deadlock_of_restarted_waits, short_waits_alternate};
+                                  cancelled_conversion, deadlock_of_restarted_waits, short_waits_alternate, unlock_gives_up_its_flush};
 
     return cases_run("cases-locks", tests, ARRAY_SIZE(tests));
 }

@@ -49,7 +49,7 @@ static void expect_one_lost(struct actor *a, struct tc_file *f)
 {
     for (uint64_t off = 0; off < SIZE; off += BLOCK_SIZE) { /* This starts the read-ahead. */
         if (off == AT)
-            ck_assert_int_eq(a_read(a, f, off, BLOCK_SIZE), -TC_E_DAMAGED);
+            ck_assert_int_eq(a_read(a, f, off, BLOCK_SIZE), -TC_E_DAMAGED); /* Promise: checksums */
         else
             expect(a, f, 'a', off, BLOCK_SIZE);
     }

@@ -101,7 +101,7 @@ START_TEST(exchanged)
 END_TEST
 
 /* Killed at any moment of it. */
-START_TEST(killed_while_replacing)
+START_TEST(killed_while_replacing) /* Promise: atomic-replace */
 {
     unsigned olds = 0, news = 0;
 

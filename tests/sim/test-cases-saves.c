@@ -181,7 +181,7 @@ static uint8_t inode_state(struct scene *s)
     return fsm_ino_state(meta_server_fsm(cluster_leader(s->c)->server), s->n);
 }
 
-START_TEST(create_is_lost)
+START_TEST(create_is_lost) /* Promise: disconnected-metadata */
 {
     struct scene s = {0};
 

@@ -120,7 +120,7 @@ static void allocator(struct actor *a)
     ck_assert_int_eq(t->truncates ? a_truncate(a, ino, 0) : a_unlink(a, tc_client_root(a->cl->tc), "old", false), 0);
     t->s.replaced = true;
     for (unsigned i = 0; i < 80; i++) {
-        ck_assert_int_eq(allocate(a, next, wanted), 0);
+        ck_assert_int_eq(allocate(a, next, wanted), 0); /* Promise: fallocate */
         refused_within(a, next, 2 * DISK_BYTES, 1); /* This also refreshes the client's figures. */
         actor_sleep(a, 100 * NS_PER_MS);
     }

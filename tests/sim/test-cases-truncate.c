@@ -78,7 +78,7 @@ START_TEST(cut_is_seen)
 }
 END_TEST
 
-START_TEST(cut_is_held)
+START_TEST(cut_is_held) /* Promise: rewrite-in-place */
 {
     struct scene s = {.done = 1};
 
@@ -197,7 +197,7 @@ START_TEST(cut_and_asleep)
 END_TEST
 
 /* The writer dies at any moment: the old or the new, and between the cut's entry and the first block nothing; never both. */
-START_TEST(killed_while_writing_anew)
+START_TEST(killed_while_writing_anew) /* Promise: rewrite-in-place */
 {
     unsigned olds = 0, news = 0, empty = 0;
 

@@ -102,7 +102,7 @@ START_TEST(synced)
     while (!s.written && !s.c->failed)
         cluster_run_until(s.c, sim_now(s.c->s) + 10000);
     client_kill(&s.c->clients[0]);
-    ck_assert_uint_ge(listed(&s, 1), SYNCED);
+    ck_assert_uint_ge(listed(&s, 1), SYNCED); /* Promise: fsync-durable, async-metadata */
 }
 END_TEST
 
@@ -120,7 +120,7 @@ START_TEST(seen)
         cluster_run_until(s.c, sim_now(s.c->s) + us * 1000);
         n = listed(&s, 1);
         client_kill(&s.c->clients[0]);
-        ck_assert_uint_ge(listed(&s, 2), n);
+        ck_assert_uint_ge(listed(&s, 2), n); /* Promise: async-metadata */
         cluster_free(s.c);
     }
 }

@@ -270,7 +270,8 @@ END_TEST
 
 int main(void)
 {
-    const TTest *const tests[] = {create, many_subdirectories, hard_link, deletion, rename_errors, rename_counts, attributes, access_acl, table};
+    const TTest *const tests[] = {create, many_subdirectories, hard_link, deletion, rename_errors, rename_counts, attributes, access_acl,
+                                  table};
     Suite *suite = suite_create("namespace");
     TCase *tc = tcase_create("all");
     SRunner *r;

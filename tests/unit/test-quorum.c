@@ -998,7 +998,7 @@ START_TEST(damage_is_not_returned)
         o = op_read(w, 0, 4, false);
         finish(o, 1000);
         ck_assert_int_eq(o->status, 0);
-        ck_assert_int_eq(o->r.blocks[2].data[100], 'g');
+        ck_assert_int_eq(o->r.blocks[2].data[100], 'g'); /* Promise: checksums */
         op_free(o);
         w->stores[bad].blocks[2].kind = RUN_UNKNOWN;
         o = op_read(w, 0, 4, false);
@@ -1030,6 +1030,26 @@ START_TEST(fenced_and_full)
     ck_assert_int_eq(o->status, -TC_E_NOSPC);
     op_free(o);
     world_free(w);
+}
+END_TEST
+
+/* The third replica accepts the write, which then waits until either of the others recovers. */
+START_TEST(one_down_and_one_full)
+{
+    for (unsigned recovers = 0; recovers < 2; recovers++) {
+        struct world *w = world_new(7);
+        struct op *o;
+
+        w->stores[0].silent = w->stores[1].full = true;
+        o = op_write(w, 0, 1, 9, 1, 'w');
+        settle(w, 20000);
+        ck_assert(!o->done); /* Promise: one-down-one-full */
+        w->stores[recovers].silent = w->stores[recovers].full = false;
+        finish(o, 20000);
+        ck_assert_int_eq(o->status, 0);
+        op_free(o);
+        world_free(w);
+    }
 }
 END_TEST
 
@@ -1583,6 +1603,7 @@ int main(void)
     tcase_add_test(t, replaces_lost_versions);
     tcase_add_test(t, damage_is_not_returned);
     tcase_add_test(t, fenced_and_full);
+    tcase_add_test(t, one_down_and_one_full);
     tcase_add_test(t, map_changes);
     tcase_add_test(t, missed_epoch);
     tcase_add_test(t, missed_epochs_of_a_voter);

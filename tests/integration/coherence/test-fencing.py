@@ -147,7 +147,7 @@ def store_precedes_unlock(c, other):
             successor.write(b'BBB')
             os.fsync(successor.fileno())
         fcntl.flock(f, fcntl.LOCK_EX)
-        assert mapping[:] == b'BBB', mapping[:]
+        assert mapping[:] == b'BBB', mapping[:]  # Promise: lost-lock
         may_fail_with(errno.EIO, os.fsync, f.fileno())     # It fails unless the kernel had already written the page back.
         mapping[:1] = b'C'
         mapping.flush()

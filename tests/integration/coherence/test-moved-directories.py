@@ -56,7 +56,7 @@ def moved_directories(a, b):
         os.rename('%s/%d/%s/e' % (a, n, target), '%s/%d/last' % (a, n))
         for top in a, b:
             assert os.stat('%s/%d/last' % (top, n)).st_ino == inode and read('%s/%d/last/file' % (top, n)) == 'text'
-        assert not in_use or os.readlink('/proc/self/fd/%d' % fds['old/d']) == '%s/%d/last' % (a, n)
+        assert not in_use or os.readlink('/proc/self/fd/%d' % fds['old/d']) == '%s/%d/last' % (a, n)  # Promise: moved-directory
         for fd in fds.values():
             os.close(fd)
 
@@ -122,7 +122,7 @@ def during_other_renames(a, b):
         cleanup.callback(os.chdir, '/')
         p.stdout.readline()
         for path in paths:
-            assert may_fail_with(errno.ESTALE, os.chdir, path) or read('file') == 'text'
+            assert may_fail_with(errno.ESTALE, os.chdir, path) or read('file') == 'text'  # Promise: moved-directory
         assert p.poll() is None
     assert all(read(path + '/file') == 'text' for path in paths)
 

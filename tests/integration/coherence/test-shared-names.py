@@ -62,7 +62,7 @@ def append_offsets(a, b):
         fd = fds[n % 2]
         lock(fd, fcntl.LOCK_EX)
         os.write(fd, bytes(100))
-        assert os.lseek(fd, 0, os.SEEK_CUR) == 100 * (n + 1)
+        assert os.lseek(fd, 0, os.SEEK_CUR) == 100 * (n + 1)  # Promise: append-at-end
         lock(fd, fcntl.LOCK_UN)
     os.write(fds[0], bytes(100))    # Without a lock, the kernel learns of the other client's change from this write.
     os.write(fds[0], bytes(100))
@@ -228,7 +228,7 @@ def referenced_files(a, b):
     os.unlink(a + '/renamed')
     time.sleep(7)   # The leader asks for deleted inodes after 5 seconds.
     for fd in fds:
-        assert read('/proc/self/fd/%d' % fd) == 'old'
+        assert read('/proc/self/fd/%d' % fd) == 'old'  # Promise: deleted-file-readable
         os.close(fd)
     wait_until('the files are reclaimed', lambda: inodes_used(b) == before, 120)
 

@@ -102,7 +102,7 @@ def contest(mounts, io, keep):
                 os._exit(1)
         children.append(pid)
     failed = [os.waitpid(pid, 0)[1] for pid in children]
-    assert not any(failed), 'a stale read: io %s, %s' % (io, 'descriptors kept' if keep else 'opened for each')
+    assert not any(failed), 'a stale read: io %s, %s' % (io, 'descriptors kept' if keep else 'opened for each')  # Promise: same-state
 
 
 @suite.case
@@ -232,7 +232,7 @@ def durable(a):
             os.close(fd)
         a.abort()
         a.mount()
-        assert open('%s/durable%d' % (a.path, flags), 'rb').read() == b'durable', 'lost: flags %d' % flags
+        assert open('%s/durable%d' % (a.path, flags), 'rb').read() == b'durable', 'lost: flags %d' % flags  # Promise: fsync-durable
 
 
 def main():

@@ -66,7 +66,7 @@ def refused_direct_writes(mine, theirs, blind):
         os.fstat(fd)
         os.truncate(theirs, 100)
         assert fails_with(errno.EDQUOT, os.pwrite, fd, mmap.mmap(-1, MIB), 6 * MIB)
-        assert content(theirs) == data[:100], 'the failed write restored the old size'
+        assert content(theirs) == data[:100], 'the failed write restored the old size'  # Promise: failed-write, quota-write
 
         os.ftruncate(fd, 0)
         write(theirs, data)
@@ -293,7 +293,7 @@ def stores_to_one_page(c, near, far):
     write(near.path + '/counters', bytes(4096))
     run_together(*[(count_under_locks, m.path + '/counters', n, rounds) for n, m in enumerate(mounts, 1)])
     counters = list(memoryview(content(far.path + '/counters')).cast('Q')[:5])
-    assert counters == [4 * rounds] + [2 * rounds] * 4, counters
+    assert counters == [4 * rounds] + [2 * rounds] * 4, counters  # Promise: unlock-flushes, mapped-stores
 
 
 @suite.case

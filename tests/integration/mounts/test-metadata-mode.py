@@ -47,7 +47,7 @@ def main():
             assert c.tercet('names', word).stdout.startswith(word + ':')
             assert json.loads(c.tercet('names', '--json').stdout) == {'names': word}
             assert c.status_of(c.leader())['names'] == word
-            follows(c, m)
+            follows(c, m)  # Promise: async-metadata, sync-metadata
             behind(c, always)
             synced(c, never)
         r = c.tercet('names', 'sometimes', check=False)

@@ -59,6 +59,7 @@ def killed(c, other, what):
     for name, contents in expected.items():
         is_now = wait_until('read of ' + name, lambda name=name: [content('%s/%s' % (other, name))], 60)[0]
         empty += not is_now
+        # Promise: atomic-replace, rewrite-in-place
         assert is_now in contents, '%s: %s holds %d bytes: %r' % (what.__name__, name, len(is_now), is_now[:20])
     assert empty <= len(expected) // 2, '%s: %d of %d are empty' % (what.__name__, empty, len(expected))
     m.abort()

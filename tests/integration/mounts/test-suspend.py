@@ -62,7 +62,7 @@ def main():
             save(a.path + '/list', 'theirs')
             with open(a.path + '/list') as f:
                 os.fsync(f.fileno())
-        for name in ['letter', 'notes']:
+        for name in ['letter', 'notes']:  # Promise: disconnected-data
             os.fsync(files[name].fileno())
             for m in (d, a):
                 assert content('%s/%s' % (m.path, name)) == 'second line\n', (m.path, name, content('%s/%s' % (m.path, name)))

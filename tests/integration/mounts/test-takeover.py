@@ -95,7 +95,7 @@ def unsaved(m, other):
         with open(path + '/large', 'rb') as f:
             assert f.read() == data
         with open(path + '/small', 'rb') as f:
-            assert f.read() == data[:300000]
+            assert f.read() == data[:300000]  # Promise: unsynced-data
         assert os.stat(path + '/small').st_mtime == 1e9
         with open(path + '/log') as f:
             assert f.read() == ''.join('%d\n' % at for at in range(0, 300000, 1000)) + 'end\n'

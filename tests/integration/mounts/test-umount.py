@@ -74,7 +74,7 @@ def main():
             d.signal(signal.SIGSTOP)
         data = write(a.path + '/three')
         status, said = umount(a.path, '--timeout=1')
-        assert status == 1 and 'still flushing' in said and not a.is_mounted(), (status, said)
+        assert status == 1 and 'still flushing' in said and not a.is_mounted(), (status, said)  # Promise: fsync-durable
         for d in stores:
             d.signal(signal.SIGCONT)
         assert a.proc.wait(60) == 0

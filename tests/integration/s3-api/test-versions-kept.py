@@ -61,6 +61,7 @@ def fourth(c, s3):
     gateway.stop()
     wait_until('versioning can be enabled', lambda: enable(s3).status == 200)
     versions = upload(s3, *('/bucket/d/' + name for name in 'abcdef'))
+    # Promise: write-once
     assert fails_with(errno.EXDEV, os.rename, top + 'd', top + 'e') and fails_with(errno.EPERM, os.link, top + 'd/a', top + 'link')
     write(top + 'd/a', 'changed')
     os.unlink(top + 'd/b')

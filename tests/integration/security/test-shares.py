@@ -69,7 +69,7 @@ def border(all_, web1):
     assert read(all_ + '/home/web1/g') == 'te'
     write(all_ + '/outside', 'o')
     for a, b in (('/outside', '/home/web1/o'), ('/home/web1/g', '/g'), ('/home/web1/g', '/home/web2/g')):
-        fails(errno.EXDEV, os.rename, all_ + a, all_ + b)
+        fails(errno.EXDEV, os.rename, all_ + a, all_ + b)  # Promise: exdev
         fails(errno.EXDEV, os.link, all_ + a, all_ + b)
     shutil.move(all_ + '/outside', all_ + '/home/web1/o')  # copies, as mv does
     wait_until('the copy', lambda: read(web1 + '/o') == 'o')

@@ -55,7 +55,7 @@ def files(c, a, b):
         assert reader.read() == b'what was there'
         sh('cp big copy', cwd=a)
         assert os.pread(reader.fileno(), len(data) + 1, 0) == data
-    assert shared(c, a + '/copy').count(True) == 9, c.tercet('locate', a + '/copy', check=False).stdout
+    assert shared(c, a + '/copy').count(True) == 9, c.tercet('locate', a + '/copy', check=False).stdout  # Promise: cp-clones
     assert os.stat(b + '/copy').st_blocks == os.stat(b + '/big').st_blocks
     put(b + '/copy', b'clone', MIB - 2)
     put(a + '/big', b'source', 3 * MIB)

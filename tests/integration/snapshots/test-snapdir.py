@@ -66,7 +66,7 @@ def main():
         plain, renamed, hidden = c.start().mount('plain'), c.mount('renamed', 'snapdir=.past'), c.mount('hidden', 'snapdir=none')
         tree = c.dir + '/tree'
         make_source(tree)
-        refused(plain, tree)
+        refused(plain, tree)  # Promise: snapdir-name
         stored(renamed.path, tree)
         stored(hidden.path, tree)
 

@@ -50,7 +50,7 @@ def survives(mounts: list[str]) -> None:
     for top in mounts:
         path = top + '/vault/sub/backup'
         for name, change in CHANGES.items():
-            assert fails_with(errno.EPERM, change, path, top + '/other'), (top, name)
+            assert fails_with(errno.EPERM, change, path, top + '/other'), (top, name)  # Promise: write-once
             is_intact(path)
         assert fails_with(errno.EXDEV, os.rename, top + '/vault/sub', top + '/moved')
 
@@ -61,7 +61,7 @@ def lock_while_open(c: Cluster, a: str, b: str) -> None:
     os.write(fd, CONTENT.encode())
     c.tercet('lock', a + '/vault/sub/backup')
     for name, change in THROUGH_A_DESCRIPTOR.items():
-        assert fails_with(errno.EPERM, change, fd, b + '/other'), name
+        assert fails_with(errno.EPERM, change, fd, b + '/other'), name  # Promise: write-once
         wait_until('the old content after ' + name, lambda: os.pread(fd, 1 << 20, 0).decode() == CONTENT)
     with contextlib.suppress(PermissionError):  # It may report the failed store again.
         os.close(fd)

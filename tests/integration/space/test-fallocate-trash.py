@@ -41,7 +41,7 @@ def main():
         os.unlink(top + '/old')
         with open(top + '/new', 'wb', 0) as f:
             assert fails_with(errno.ENOSPC, os.posix_fallocate, f.fileno(), 0, 5 * size)
-            os.posix_fallocate(f.fileno(), 0, size)
+            os.posix_fallocate(f.fileno(), 0, size)  # Promise: fallocate
             assert fails_with(errno.ENOSPC, os.posix_fallocate, f.fileno(), 0, 3 * size)
             assert f.write(data) == size
             os.fsync(f.fileno())

@@ -114,7 +114,7 @@ def short_writes(c):
             assert os.pwrite(fd, memoryview(data)[:100000 - 8192], 8192) == 100000 - 8192
         else:
             assert os.pwrite(fd, data, 8192) == 100000 - 8192, flags
-        assert fails_with(errno.EDQUOT, os.pwrite, fd, data, 100000)
+        assert fails_with(errno.EDQUOT, os.pwrite, fd, data, 100000)  # Promise: quota-write
         os.close(fd)
         c.tercet('quota', 'set', q.a, '--bytes=200000')
         os.truncate(q.a + '/f', 200000)  # uncovers whatever the page cache has kept of the rest

@@ -159,7 +159,7 @@ def moves(c: Cluster, top: str) -> None:
     os.mkdir(top + '/tree')
     os.rename(top + '/large', top + '/tree/large')
     refused(os.rename, top + '/tree', q + '/tree')
-    refused(os.link, top + '/tree/large', q + '/link', code=errno.EXDEV)
+    refused(os.link, top + '/tree/large', q + '/link', code=errno.EXDEV)  # Promise: exdev
     for n in os.listdir(q):
         os.unlink(os.path.join(q, n))
     wait_until('room', lambda: quotas(c)['/q']['bytes'] == 0, 30, 0.2)
