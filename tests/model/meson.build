@@ -10,7 +10,7 @@ foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay',
                 'snapshots', 'snapshot-barrier', 'mirror', 'clones', 'size', 'expect', 'addresses', 'salvage', 'journal', 'evict', 'lost',
                 'index-gap', 'unclean-repair', 'versions', 'retention', 'owner',
                 'stripe-holders', 'stripe-collect', 'stripe-recode', 'fragment-corruption', 'fragment-gaps', 'layout-removal',
-                'layout-restore', 'mtime']
+                'layout-restore', 'mtime', 'resend']
   test('model-' + name,
     executable('model-' + name, name + '.c', link_with: explore_lib,
       include_directories: include_directories('..'),
