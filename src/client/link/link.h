@@ -77,7 +77,7 @@ struct rpc {
     bool queued;
     bool heap_arg;
     bool anywhere;      /* It is sent once, under an ID of its own, to a server that need not be the leader. */
-    bool behind_lost;   /* It had to follow an operation that was lost with its session. */
+    bool behind_lost;   /* It had to follow an operation that was lost, and must not be applied without that. */
     bool refused;       /* The last reply said to try later, so it is not sent to any server before next_at. */
     bool redirected;    /* the server that it was last sent to has answered that it is not the leader */
     uint64_t behalf;    /* the kernel request that it serves, or 0 */
@@ -114,6 +114,9 @@ void rpc_send(struct link *l, uint16_t type, unsigned flags, const struct wire_s
               size_t size, const struct wire_schema *res_schema, rpc_done_fn *done, void *arg);
 #define RPC_BY(l, type, flags, req_type, req, res_type, done, arg) \
     rpc_send(l, type, flags, &req_type##_schema, req, sizeof(struct req_type), &res_type##_schema, done, arg)
+
+/* Operation @op of the write-back log is lost. The requests that follow it and could delete something will be refused (PROTOCOL 11.4). */
+void rpc_operation_lost(struct link *l, uint64_t op);
 
 /* For tc_client_stats(). */
 struct client_stats {

@@ -24,6 +24,7 @@
 #include "common/base/build.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "namespace/ops.h"
 #include "common/wire/clients.h"
 #include "common/wire/lock_notice.h"
 #include "common/wire/rpc.h"
@@ -168,7 +169,7 @@ static void rpc_transmit(struct rpc *r, unsigned member)
         ctx->gen_term = l->gen_term;
         ctx->gen_n = l->gen_n;
         ctx->anywhere = r->anywhere;
-        ctx->after = r->after > l->settled ? r->after : 0;
+        ctx->after = r->after > l->settled || r->behind_lost ? r->after : 0;
         r->gen_term = l->gen_term;
         r->gen_n = l->gen_n;
     }
@@ -473,19 +474,40 @@ static bool is_transient(int status)
     }
 }
 
+/*
+ * The leader refuses every request that follows a lost operation. Most do not depend on it, such as a commit that covers other files too,
+ * and are sent again (PROTOCOL 11.4).
+ */
+static bool is_refused_needlessly(const struct rpc *r, int status)
+{
+    return status == -TC_E_FENCED && r->after && !r->behind_lost && TC_RULE(LOSS_ALONE);
+}
+
+void rpc_operation_lost(struct link *l, uint64_t op)
+{
+    struct rpc *const lists[] = {l->inflight, l->rpc_queue};
+
+    for (unsigned k = 0; k < ARRAY_SIZE(lists); k++) {
+        for (struct rpc *r = lists[k]; r; r = r->next)
+            r->behind_lost = r->behind_lost || (r->after >= op && ns_op_has(r->type, NS_DELETES));
+    }
+}
+
 static void on_reply(struct meta_member_port *m, const struct wire_header *h, struct slice body)
 {
     struct link *l = m->link;
     struct rpc *r = (h->id & 0xffff) < RPC_MAX ? l->slots[h->id & 0xffff] : NULL;
     int status = tc_error_from_wire(h->status);
     void *res = NULL;
+    bool needless;
 
     if (!r || r->id != h->id || r->type != h->type)
         return; /* late or doubled */
     m->no_genesis = status == -TC_E_NO_GENESIS;
     if (m->no_genesis)
         env_doubt(m->port); /* A new server may have taken over the address. */
-    if (status == 0 && r->after > l->settled) { /* it has overtaken the answer to the stream, and would be judged on less than it says */
+    needless = is_refused_needlessly(r, status);
+    if ((status == 0 || needless) && r->after > l->settled) { /* It has overtaken the reply to the batch, without which it is misread. */
         r->next_at = env_now(l->env) + RPC_RESEND_NS / 4;
         r->refused = true;
         return;
@@ -501,12 +523,12 @@ static void on_reply(struct meta_member_port *m, const struct wire_header *h, st
             return;
         }
     }
-    if (status == -TC_E_LEASE_CONFLICT && r->mutation && r->seq && r->session == l->session) {
+    if ((status == -TC_E_LEASE_CONFLICT || needless) && r->mutation && r->seq && r->session == l->session) {
         seq_finished(l, r->seq); /* an entry: this seq has had its answer; the next one is given when it is sent again */
         r->seq = 0;
         rpc_renew(r);
     }
-    if (is_transient(status)) {
+    if (is_transient(status) || needless) {
         r->next_at = env_now(l->env) + 50 * NS_PER_MS + env_random(l->env) % (50 * NS_PER_MS);
         r->refused = true;
         return;

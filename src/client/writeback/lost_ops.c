@@ -126,6 +126,8 @@ void writeback_lose(struct tc_client *c, uint64_t from, int status)
     if (!any)
         return;
     if (first)
+        rpc_operation_lost(&c->link, first->number);
+    if (first)
         LOG_ERR("client", "asynchronous metadata operations were lost after they had been acknowledged to applications",
                 "error=%s lost=%u first=%s ino=%lu dir=%lu",
                 tc_error_name(status), n, msg_name(first->type), (unsigned long)first->ino, (unsigned long)first->touched[0]);

@@ -211,6 +211,7 @@
     X(CLEAN_BEFORE, "7: clean is claimed of an X granted on a clean inode (off: of any)") \
     X(STREAM_ONCE, "11.2: a batch is applied once, and in order (off: as it comes)") \
     X(STREAM_REST, "11.9: behind an operation that cannot be applied none is (off: the others are)") \
+    X(LOSS_ALONE, "11.4: a request that follows a lost operation and deletes nothing is sent again (off: it fails)") \
     X(STREAM_AFTER, "11.4: a request is applied behind what its stream had answered before (off: at once)") \
     X(D_RECALL, "11.6: who looks into a directory waits until nobody else holds it (off: sees what is committed)") \
     X(D_LATE, "11.7: a reference known from a list alone spares nobody that wait (off: it does)") \
