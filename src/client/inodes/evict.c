@@ -51,7 +51,7 @@ static bool is_irreplaceable(const struct tc_client *c, const struct inode *i)
     bool removed_here = i->attr_known && i->attr.nlink == 0 && !i->removed_elsewhere && i->held;
     bool lost_below = i->dir && i->dir->bulk.lost_below;
 
-    return i->ino == c->link.root || (i->lookups > 0 && (i->unheard || i->lost || lost_below || removed_here));
+    return i->ino == c->link.root || i->lost.unreported || (i->lookups > 0 && (i->unheard || lost_below || removed_here));
 }
 
 static bool lease_must_end_first(struct tc_client *c, const struct inode *i)

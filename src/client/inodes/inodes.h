@@ -248,6 +248,12 @@ struct dir {
     struct dir_bulk bulk;
 };
 
+/* Whether acknowledged metadata operations were lost, and no application has been told yet (lost_ops.c). */
+struct pending_loss {
+    bool unreported;
+    void *kept; /* its record in the takeover state, or NULL */
+};
+
 struct inode {
     UT_hash_handle hh;
     uint64_t ino;
@@ -300,7 +306,7 @@ struct inode {
     uint64_t op;      /* the last operation of the stream that concerns it */
     bool making;      /* it is made by one that is not settled: its leases have no ids yet (PROTOCOL 11.10) */
     bool commit_late; /* a commit waits for that */
-    bool lost;        /* operations on this directory were lost, and nobody has heard of it */
+    struct pending_loss lost; /* of operations on this directory */
     uint32_t times_lost; /* how often that was set: each fsync that waits meanwhile is told */
     unsigned asked;   /* changes of it, or of its names, that the leader was asked for: none is made here meanwhile */
     uint64_t own_count; /* times that D of this directory was had */

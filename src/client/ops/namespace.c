@@ -545,7 +545,7 @@ static void rename_gate_closed(void *arg)
     mv->call.busy = false;
     if (mv->call.answered)
         call_finish(&mv->call, 0);
-    else if (mv->call.ino->lost || mv->to->lost)
+    else if (mv->call.ino->lost.unreported || mv->to->lost.unreported)
         call_wake(&mv->call);
     else
         rename_send(mv);
@@ -573,7 +573,7 @@ static void rename_saved(void *arg, int status)
         status = replace_flushed(mv->call.c, mv->saved, status);
     if (status != 0 || mv->call.answered)
         call_finish(&mv->call, status);
-    else if (mv->call.ino->lost || mv->to->lost) /* meanwhile: it says so */
+    else if (mv->call.ino->lost.unreported || mv->to->lost.unreported) /* meanwhile: it says so */
         call_wake(&mv->call);
     else
         rename_guard(mv);

@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "client/inodes/inodes.h"
+#include "client/writeback/writeback.h"
 
 /* Sets call->ino, and pins that inode for the life of the call. */
 void call_pin(struct tc_call *call, struct inode *i);
@@ -107,6 +107,7 @@ void change_ask(struct tc_client *c, uint16_t type, const struct wire_schema *sc
  * snapshot or after lost operations.
  */
 bool change_waits(struct tc_call *call, struct inode *d, struct inode *d2);
+bool attr_change_waits(struct tc_call *call); /* The same before a change of the attributes of call->ino, other than its size. */
 
 /* ---- delegation_request.c ---- */
 
@@ -126,9 +127,6 @@ bool bulk_setattr_waits(struct tc_call *call, struct inode *i);
 void bulk_unlink(struct tc_client *c, struct inode *d, const char *name);
 /* A directory has been listed, which may show more of the tree that is being changed. */
 void bulk_listed(struct tc_client *c);
-/* These record an attribute change in the directories above @i, and return the last one below @d, or 0. */
-void bulk_setattr_logged(struct tc_client *c, const struct inode *i);
-uint64_t bulk_last_op(const struct tc_client *c, const struct inode *d);
 
 /* ---- readdir.c ---- */
 
@@ -234,7 +232,7 @@ struct syncing {
     enum sync_stage stage;
     uint64_t losses; /* inode.losses when it began */
     uint64_t epoch, seq, size; /* of the write lease, when everything had been sent */
-    uint64_t op; /* the file's last operation in the write-back log when the sync began */
+    struct writeback_sync log;
 };
 
 /* Returns true while the call waits. Afterwards, everything written before the first step is durable, unless *@ret_status is an error. */

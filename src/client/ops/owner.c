@@ -158,7 +158,8 @@ static void settle(struct owner_call *o)
 
 static bool has_remnants(const struct inode *i)
 {
-    return i->files || i->x || i->saved || i->locks || i->unheard || i->times_lost || i->write_error || i->write_refused;
+    return i->files || i->x || i->saved || i->locks || i->unheard || i->times_lost || i->lost.unreported ||
+           i->write_error || i->write_refused;
 }
 
 /* The errors that no program has collected belong to the former users of the tree, and must not reach the next ones. */
@@ -175,7 +176,8 @@ static void forget_remnants(struct tc_client *c, struct inode *i)
     if (i->locks) /* The servers no longer honor its lock delegation. */
         c->lock_hooks->recalled(c, i->ino);
     i->unheard = i->write_error = 0;
-    i->lost = i->write_refused = false;
+    i->write_refused = false;
+    (void)writeback_take_loss(c, i);
     if (i->dir)
         i->dir->bulk.lost_below = false;
     inode_unpin(c, i);

@@ -260,9 +260,10 @@ static void setattr_tick(struct tc_call *call)
     struct inode *i = call->ino;
     struct setattr_req req;
 
-    if (s->sent || file_refuses(call) || reservation_reply_waits(call, &s->reach, s->set.size) || change_waits(call, NULL, NULL))
+    if (s->sent || file_refuses(call) || reservation_reply_waits(call, &s->reach, s->set.size))
         return;
-    if (!(s->set.mask & SET_SIZE) && (lost_lock_refuses(call) || bulk_setattr_waits(call, i)))
+    if (s->set.mask & SET_SIZE ? change_waits(call, NULL, NULL)
+                               : lost_lock_refuses(call) || attr_change_waits(call) || bulk_setattr_waits(call, i))
         return;
     if (s->undoes && undo_waits(s))
         return;
@@ -520,7 +521,7 @@ static void setxattr_tick(struct tc_call *call)
                                .has_guard = x->guarded, .guard = x->guard};
     struct setattr_req mode;
 
-    if (lost_lock_refuses(call) || change_waits(call, NULL, NULL))
+    if (lost_lock_refuses(call) || attr_change_waits(call))
         return;
     call->busy = true;
     if (lease_s_ok(call->c, call->ino) && is_chmod(call->c, call->ino, &req, &mode)) {
@@ -545,6 +546,8 @@ static void removexattr_tick(struct tc_call *call)
         call_finish(call, -TC_E_NODATA);
         return;
     }
+    if (attr_change_waits(call))
+        return;
     call->busy = true;
     CHANGE_ASK(call->c, MSG_REMOVEXATTR, removexattr_req, &req, xattr_done, call);
 }

@@ -2,12 +2,13 @@
 /*
  * The operations that make buffered changes durable: fsync of a file or a directory, the flush at close, and syncfs.
  *
- * An fsync waits for the file's data and size and for its pending metadata operations, and then checks that the session is still valid. It
- * reports earlier write errors, and writes that a restore of the metadata has undone. The close of a writable file does the same only when
- * the cluster is nearly full; otherwise it just reports a pending error.
+ * An fsync waits for the file's data and size, and then checks that the session is still valid. It reports earlier write errors, and writes
+ * that a restore of the metadata has undone. The close of a writable file does the same only when the cluster is nearly full; otherwise it
+ * just reports a pending error.
  *
- * The fsync of a directory waits for its operations in the metadata write-back log (writeback.h), and fails with EIO if any were lost.
- * syncfs is an fsync of that whole log, and of every inode that has a write lease or data that was retained when its lease was lost.
+ * An application's fsync of a file or directory also waits for all earlier operations in the metadata write-back log (writeback.h), and
+ * fails with EIO if any were lost (PROTOCOL 11.14). syncfs is an fsync of that log, and of every inode that has a write lease or data that
+ * was retained when its lease was lost.
  *
  * Other operations, such as O_SYNC writes, use the same steps through sync_step() and inode_sync(). tc_unsaved() tells how much is not
  * durable yet.
@@ -24,12 +25,13 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
 {
     struct tc_client *c = call->c;
     struct inode *i = call->ino;
+    const bool by_application = call->file && call->kind->op != MOUNT_OP_FLUSH, whole_log = by_application && TC_RULE(FSYNC_LOG);
 
     *ret_status = 0;
     if (!TC_RULE(FSYNC_DATA))
         return false;
     if (s->stage == SYNC_NONE) {
-        s->op = i->op;
+        s->log = whole_log ? writeback_sync_begin(c) : (struct writeback_sync){.op = i->op};
         writeback_file_synced(c, i);
     }
     if (s->stage == SYNC_NONE || s->losses != i->losses) /* Writes that were in flight when the lease was lost are sent again. */
@@ -76,7 +78,7 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
         call_wait(call, &i->io_wq);
         return true;
     }
-    if (writeback_wait(call, s->op)) /* Its directory entries must be durable too (PROTOCOL 11.14). */
+    if (writeback_wait(call, s->log.op))
         return true;
     if (TC_RULE(SYNC_VALID) && session_revalidate(&call->c->link, call)) /* PROTOCOL 4.5 */
         return true;
@@ -85,7 +87,9 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
     *ret_status = rollback_take_error(i);
     if (call->file && call->file->error)
         *ret_status = file_error(call->file);
-    else if (call->file && call->file->failed && call->kind->op != MOUNT_OP_FLUSH) /* A retry must not declare lost data durable. */
+    else if (by_application && call->file->failed) /* A retry must not declare lost data durable. */
+        *ret_status = -TC_E_IO;
+    if (whole_log && writeback_sync_failed(c, &s->log) && *ret_status == 0)
         *ret_status = -TC_E_IO;
     return false;
 }
@@ -161,7 +165,7 @@ struct tc_call *tc_flush(struct tc_client *c, struct tc_file *f, tc_status_fn *f
 
 struct names_call {
     struct tc_call call; /* call.ino: the directory, or NULL */
-    uint64_t op;         /* It waits until the write-back log is settled up to this operation. */
+    struct writeback_sync log;
     uint64_t losses;     /* the count of losses when it began, of the directory or else of the whole log */
 };
 
@@ -171,11 +175,10 @@ static void names_tick(struct tc_call *call)
     struct inode *d = call->ino;
     bool lost;
 
-    if (writeback_wait(call, n->op))
+    if (writeback_wait(call, n->log.op))
         return;
-    lost = d ? d->lost || d->times_lost != n->losses : writeback_losses(call->c) != n->losses;
-    if (d)
-        d->lost = false;
+    lost = writeback_sync_failed(call->c, &n->log);
+    lost |= d ? writeback_take_loss(call->c, d) || d->times_lost != n->losses : writeback_losses(call->c) != n->losses;
     if (d && d->dir && d->dir->bulk.lost_below) {
         d->dir->bulk.lost_below = false;
         lost = true;
@@ -194,7 +197,7 @@ struct tc_call *tc_fsync_dir(struct tc_client *c, uint64_t ino, tc_status_fn *fn
     call->fn.status = fn;
     call_pin(call, inode_get(c, ino));
     turns_synced(c);
-    n->op = MAX(call->ino->op, bulk_last_op(c, call->ino));
+    n->log = writeback_sync_begin(c);
     n->losses = call->ino->times_lost;
     return call_start(call);
 }
@@ -242,11 +245,11 @@ static void sync_tick(struct tc_call *call)
 
     s->pending = 1;
     call_wait(call, &s->asks);
-    if (!writeback_idle(c)) {
+    if (c->writeback) {
         struct tc_call *names = call_new(&c->calls, &names_kind, s);
 
         names->fn.status = file_synced;
-        container_of(names, struct names_call, call)->op = writeback_next_op(c) - 1;
+        container_of(names, struct names_call, call)->log = writeback_sync_begin(c);
         container_of(names, struct names_call, call)->losses = writeback_losses(c);
         s->pending++;
         (void)call_start(names);

@@ -214,20 +214,3 @@ bool bulk_setattr_waits(struct tc_call *call, struct inode *i)
     call_wait(call, &d->wq);
     return true;
 }
-
-/* ---- fsync of a directory (PROTOCOL 11.14) ---- */
-
-void bulk_setattr_logged(struct tc_client *c, const struct inode *i)
-{
-    struct inode *d = i->x ? NULL : delegation_parent(c, i);
-
-    for (unsigned up = 0; d && up < BULK_DEPTH_MAX; up++, d = delegation_parent(c, d))
-        dir_of(d)->bulk.op = i->op;
-}
-
-uint64_t bulk_last_op(const struct tc_client *c, const struct inode *d)
-{
-    uint64_t op = d->dir && d->dir->bulk.op && d->dir->bulk.op < writeback_next_op(c) ? d->dir->bulk.op : 0;
-
-    return c->writeback ? MAX(op, c->writeback->bulk.inherited_op) : op;
-}

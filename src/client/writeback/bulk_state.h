@@ -16,7 +16,6 @@ struct change_run {
 
 struct dir_bulk {
     struct change_run run;
-    uint64_t op;           /* the last logged attribute change below it, perhaps of an earlier session */
     uint64_t requested_at; /* when its delegation was last requested ahead */
     uint64_t brief_count;  /* inode.own_count of its last brief delegation (delegation.c) */
     bool lost_below;       /* An attribute change below it was lost, and no fsync of it has reported that. */
@@ -25,7 +24,6 @@ struct dir_bulk {
 struct bulk_change {
     uint64_t last_at, last_ino, last_dir; /* of the latest change */
     uint64_t paused_until;                /* Another client has needed a brief delegation, so none is requested before this time. */
-    uint64_t inherited_op;                /* the last operation of the previous daemon, which may be below any directory */
     unsigned credit;                      /* the number of delegations that may be requested ahead */
     bool starved;                         /* The last plan ran out of credit. */
     bool dense;                           /* The directory before @last_dir was delegated, and had many changes. */

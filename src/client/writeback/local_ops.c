@@ -411,6 +411,14 @@ void change_ask(struct tc_client *c, uint16_t type, const struct wire_schema *sc
 
 /* ---- the decision ------------------------------------------------------------------------------------------------- */
 
+/* The number of the directory that reports the loss of a change of @i, or 0 if none is known. */
+static uint64_t directory_of(struct tc_client *c, const struct inode *i)
+{
+    if (i->ino == c->link.root)
+        return 0;
+    return inode_is_exclusive(c, i) ? i->sole[0].dir : i->attr.parent;
+}
+
 static int decide(struct local_op *h, uint16_t type, void *req)
 {
 #define DECIDE(message, request, name, ...) \
@@ -451,11 +459,9 @@ void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema 
 
         req_has_ctx(req);
         writeback_record_result(c, type, adds ? &h.res.attr : NULL);
-        writeback_append(c, type, h.plan.now, h.ino, h.touched, schema, req);
+        writeback_append(c, type, h.plan.now, type == MSG_SETATTR ? directory_of(c, h.inodes[NS_INODE]) : h.ino, h.touched, schema, req);
         if (type != MSG_SETATTR)
             turn_changed(c, h.inodes[NS_DIR], type, true);
-        else
-            bulk_setattr_logged(c, h.inodes[NS_INODE]);
         if (h.ino) {
             struct inode *made = inode_get(c, h.ino);
 
@@ -474,11 +480,17 @@ void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema 
 /* Fails @call with EIO, once, if acknowledged operations in @d have been lost. */
 static bool was_lost(struct tc_call *call, struct inode *d)
 {
-    if (!d || !d->lost)
+    if (!d || !writeback_take_loss(call->c, d))
         return false;
-    d->lost = false;
     call_finish(call, -TC_E_IO);
     return true;
+}
+
+bool attr_change_waits(struct tc_call *call)
+{
+    struct inode *i = call->ino;
+
+    return change_waits(call, NULL, NULL) || was_lost(call, i) || was_lost(call, inode_find(call->c, directory_of(call->c, i)));
 }
 
 /* Inodes in a snapshot are read-only (PROTOCOL 13.9). Slot 0 holds the snapshot directories, about which the leader decides. */

@@ -24,26 +24,27 @@ static void forget(struct tc_client *c, struct inode *i)
         dir_drop(c, i);
 }
 
-/* Queues the error for the application. After a takeover the file type may be unknown, and both ways of reporting are then used. */
-static void tell(struct inode *i)
+static void tell_directory(struct tc_client *c, struct inode *d)
 {
-    if (S_ISDIR(i->attr.mode) || !i->attr.mode) {
-        i->lost = true;
-        i->times_lost++;
-    }
+    loss_set(c, &d->lost, d->ino);
+    d->times_lost++;
+}
+
+/* Queues the error for the application. After a takeover the file type may be unknown, and both ways of reporting are then used. */
+static void tell(struct tc_client *c, struct inode *i)
+{
+    if (S_ISDIR(i->attr.mode) || !i->attr.mode)
+        tell_directory(c, i);
     if (!S_ISDIR(i->attr.mode))
         files_error(i, -TC_E_IO, false);
 }
 
-/* A file whose attributes were changed under its directory's delegation is seldom open, so that directory reports the loss too. */
-static void tell_directory(struct tc_client *c, const struct inode *i)
+/* A file whose attributes were changed is seldom open, so its directory @d reports the loss too, as does an fsync of those above. */
+static void tell_ancestors(struct tc_client *c, struct inode *d)
 {
-    struct inode *d = i->x || S_ISDIR(i->attr.mode) ? NULL : inode_find(c, i->sole[0].dir);
-
-    if (d)
-        tell(d);
-    d = i->x ? NULL : delegation_parent(c, d ? d : i);
-    for (unsigned up = 0; d && up < BULK_DEPTH_MAX; up++, d = delegation_parent(c, d)) { /* Their fsync covers it (PROTOCOL 11.14). */
+    tell_directory(c, d);
+    d = delegation_parent(c, d);
+    for (unsigned up = 0; d && up < BULK_DEPTH_MAX; up++, d = delegation_parent(c, d)) {
         dir_of(d)->bulk.lost_below = true;
         d->times_lost++;
     }
@@ -78,9 +79,9 @@ static void record_lose(struct tc_client *c, const struct writeback_record *r)
         inode_pin(i);
         forget(c, i);
         if (changes)
-            tell(i);
-        if (r->type == MSG_SETATTR)
-            tell_directory(c, i);
+            tell(c, i);
+        if (r->type == MSG_SETATTR && r->ino)
+            tell_ancestors(c, inode_get(c, r->ino));
         if (i->making && r->type == MSG_MAKE && r->ino == i->ino)
             unmake(c, i);
         if (!changes && i->own == OWN_ENDED) { /* The END will be logged again. */
@@ -125,13 +126,30 @@ void writeback_lose(struct tc_client *c, uint64_t from, int status)
     c->link.settled = s->log->next - 1;
     if (!any)
         return;
-    if (first)
+    if (first) {
         rpc_operation_lost(&c->link, first->number);
-    if (first)
+        s->breaks++;
+        loss_set(c, &s->lost, 0);
         LOG_ERR("client", "asynchronous metadata operations were lost after they had been acknowledged to applications",
                 "error=%s lost=%u first=%s ino=%lu dir=%lu",
                 tc_error_name(status), n, msg_name(first->type), (unsigned long)first->ino, (unsigned long)first->touched[0]);
+    }
     c->stats.errors += n;
     s->tell = true;
     delegation_end_all(c);
+}
+
+struct writeback_sync writeback_sync_begin(const struct tc_client *c)
+{
+    return c->writeback ? (struct writeback_sync){writeback_next_op(c) - 1, c->writeback->breaks} : (struct writeback_sync){0};
+}
+
+bool writeback_sync_failed(struct tc_client *c, const struct writeback_sync *sync)
+{
+    return c->writeback && (loss_take(c, &c->writeback->lost) || c->writeback->breaks != sync->breaks);
+}
+
+bool writeback_take_loss(struct tc_client *c, struct inode *d)
+{
+    return loss_take(c, &d->lost);
 }

@@ -39,7 +39,8 @@ uint64_t writeback_next_op(const struct tc_client *c);
 /* The number that @req will get. Consecutive SETATTRs of one inode are merged into one operation while they are unsent. */
 uint64_t writeback_setattr_op(const struct tc_client *c, const struct setattr_req *req);
 /*
- * Encodes the acknowledged request @req and appends it to the log. @ino is the inode that it creates or whose delegation it ends, or 0.
+ * Encodes the acknowledged request @req and appends it to the log. @ino is the inode that it creates or whose delegation it ends, the
+ * directory of the inode whose attributes it changes, or 0.
  * @touched has WRITEBACK_TOUCHED elements, which list the inodes that it changes and are padded with zeros.
  */
 void writeback_append(struct tc_client *c, uint32_t type, uint64_t time, uint64_t ino, const uint64_t *touched,
@@ -69,6 +70,19 @@ void writeback_file_synced(struct tc_client *c, const struct inode *i);
 /* Sends the data of @i, whose create is pending, if the file is small (PROTOCOL 11.10). */
 void writeback_flush_early(struct tc_client *c, struct inode *i);
 void writeback_session_ended(struct tc_client *c); /* Reports all pending operations as lost, and resets the log. */
+
+/* ---- lost_ops.c ---- */
+
+/* What an fsync needs to know about the log. */
+struct writeback_sync {
+    uint64_t op;     /* It waits until the log is settled up to this operation. */
+    uint64_t breaks; /* writeback.breaks when it began */
+};
+
+struct writeback_sync writeback_sync_begin(const struct tc_client *c);
+/* Whether operations were lost while that fsync waited, or earlier without any fsync having failed for them. */
+bool writeback_sync_failed(struct tc_client *c, const struct writeback_sync *sync);
+bool writeback_take_loss(struct tc_client *c, struct inode *d); /* Returns true once after operations in @d were lost. */
 
 /* ---- writeback_takeover.c: these have no effect in a client without takeover state ---- */
 

@@ -55,6 +55,8 @@ struct writeback { // NOLINT(clang-analyzer-optin.performance.Padding): there is
     bool want_inos; /* The next batch asks for another range of inode numbers. */
     uint64_t refused_at; /* when the servers last rejected a whole batch, as older ones do; 0 if they never have */
     uint64_t losses; /* operations that were acknowledged but not applied */
+    uint64_t breaks; /* how often that has happened, other than in a tree that this client no longer owns */
+    struct pending_loss lost; /* The next fsync reports this. */
     uint64_t asks; /* changes that were sent to the leader instead */
     bool tell; /* The leader must be told of a loss, with an empty batch if necessary. */
     struct env_task task; /* sends the next batch */
@@ -90,6 +92,9 @@ void writeback_skip(struct tc_client *c, const struct writeback_record *r); /* T
 /* Finds or creates the log in the takeover state. If that is impossible, *@ret_kept is false and the caller must free the result. */
 struct writeback_log *writeback_log_open(struct tc_client *c, bool *ret_kept);
 void writeback_expire_results(struct tc_client *c); /* At the end of a session, drops the saved results of pending operations. */
+/* These set and clear @loss along with its takeover record. @dir is its directory, or 0. loss_take() returns whether it was set. */
+void loss_set(struct tc_client *c, struct pending_loss *loss, uint64_t dir);
+bool loss_take(struct tc_client *c, struct pending_loss *loss);
 /* These add and remove the takeover record of a delegation. */
 void delegation_record_add(struct tc_client *c, struct inode *d);
 void delegation_record_drop(struct tc_client *c, struct inode *d);

@@ -540,7 +540,7 @@ void writeback_session_ended(struct tc_client *c)
     s->log->next = 1;
     s->n_behind = 0;
     s->tell = s->want_inos = s->again = false;
-    c->link.settled = s->awaited = s->spent_index = s->first_epoch = s->bulk.inherited_op = 0;
+    c->link.settled = s->awaited = s->spent_index = s->first_epoch = 0;
     waitq_wake(&s->settled_wq);
     waitq_wake(&s->room_wq);
 }

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Keeps asynchronous metadata (writeback.h) in the takeover state, which is shared memory that outlives the FUSE daemon, so that a new
- * daemon can continue after a crash or an upgrade without losing acknowledged operations (docs/internals/FUSE.md 7.6). There are three
+ * daemon can continue after a crash or an upgrade without losing acknowledged operations (docs/internals/FUSE.md 7.6). There are four
  * kinds of record:
  *
  *  - the write-back log itself;
  *  - one for each directory delegation (kept_own), from its grant until the END operation that returns it has been applied;
+ *  - one for each loss that has yet to be reported, with the number of the directory, or 0 for the next fsync;
  *  - the result of each local operation other than a SETATTR (kept_change), until the kernel's request has been answered. If the next
  *    daemon is given that request again, it returns the saved result and does not repeat the operation.
  *
@@ -192,6 +193,39 @@ void delegation_learn(struct tc_client *c, const struct grant *g)
     delegation_end(c, d); /* If it has already ended, the END operation has no effect. */
 }
 
+/* ---- unreported losses ---- */
+
+void loss_set(struct tc_client *c, struct pending_loss *loss, uint64_t dir)
+{
+    loss->unreported = true;
+    if (!loss->kept)
+        loss->kept = kept_new(c, sizeof(dir), RECORD_LOSS, &dir);
+}
+
+bool loss_take(struct tc_client *c, struct pending_loss *loss)
+{
+    const bool unreported = loss->unreported;
+
+    if (loss->kept && c->link.keep)
+        takeover_mem_drop(c->link.keep, loss->kept);
+    *loss = (struct pending_loss){0};
+    return unreported;
+}
+
+static void losses_restore(struct tc_client *c)
+{
+    void **list = takeover_mem_list(c->link.keep, RECORD_LOSS);
+
+    for (void **r = list; *r; r++) {
+        const uint64_t dir = *(uint64_t *)*r;
+        struct pending_loss *loss = dir ? &inode_get(c, dir)->lost : &c->writeback->lost;
+
+        (void)loss_take(c, loss);
+        *loss = (struct pending_loss){.unreported = true, .kept = *r};
+    }
+    free(list);
+}
+
 /* ---- the next process --------------------------------------------------------------------------------------------------- */
 
 /* Repairs the ranges of inode numbers, which the previous daemon may have left half updated. */
@@ -313,7 +347,7 @@ void writeback_restore(struct tc_client *c)
         s->log->sent = s->log->from;
     owns_restore(c);
     records_restore(c);
-    s->bulk.inherited_op = s->log->next - 1;
+    losses_restore(c);
     changes_restore(c);
     if (s->log->next > c->link.settled + 1)
         LOG_INFO("client", "resuming the pending metadata operations of the previous daemon", "operations=%lu",

@@ -219,6 +219,7 @@
     X(D_STOP, "11.5: nothing is changed locally in a directory whose D is to end (off: until its end is sent)") \
     X(D_ASKED, "11.4: nor while the leader is asked to change it (off: it is)") \
     X(MADE_FIRST, "11.10: only small synced files send blocks before their create is applied (off: at once)") \
+    X(FSYNC_LOG, "11.14: fsync waits for all earlier metadata operations (off: for those on its file)") \
     X(FSYNC_NAMES, "11.14: fsync waits for the names of the file (off: for its data)") \
     X(D_PAUSE, "11.1: a directory that was asked back is not given to anybody for a while (off: at once)") \
     X(SOLE, "11.7: what others refer to is not called sole (off: it is)") \
