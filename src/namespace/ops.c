@@ -5,6 +5,8 @@
  */
 #include "namespace/ops.h"
 
+#include <string.h>
+
 static unsigned trash_name_count(const struct trash_req *m)
 {
     if (m->op == TRASH_RESTORE)
@@ -47,6 +49,17 @@ const struct ns_op *ns_op_find(uint32_t type)
     static const struct ns_op *const ops[] = {NS_OPS(OP_ROW)};
 
     return type < ARRAY_SIZE(ops) ? ops[type] : NULL;
+}
+
+bool ns_names_overlap(const struct ns_operands *x, const struct ns_operands *y)
+{
+    for (const struct ns_name *a = x->names; a < x->names + x->n_names; a++) {
+        for (const struct ns_name *b = y->names; b < y->names + y->n_names; b++) {
+            if (a->dir == b->dir && a->name.n == b->name.n && !memcmp(a->name.p, b->name.p, a->name.n))
+                return true;
+        }
+    }
+    return false;
 }
 
 bool ns_op_has(uint32_t type, enum ns_trait trait)

@@ -89,7 +89,7 @@ enum ns_barrier {
     X(COMMIT,        commit_req,        commit,     (NOTHING),    NS_AFTER_COMMIT,  NS_PASS, NULL, NULL, NS_GRANTS) \
     X(LOCK,          lock_req,          lock,       (INODE(ino)), NS_AFTER_INODE,   NS_PASS, lock_concerns, wait_locks, 0) \
     X(LOCK_END,      lock_end_req,      lock_end,   (INODE(ino)), NS_AFTER_INODE,   NS_PASS, NULL, NULL, 0) \
-    X(STREAM,        stream_req,        stream,     (NOTHING),    NS_AFTER_NOTHING, NS_PASS, NULL, NULL, 0) \
+    X(STREAM,        stream_req,        stream,     (NOTHING),    NS_AFTER_NOTHING, NS_WAIT, NULL, NULL, 0) \
     X(SESSION_CLOSE, session_close_req, close,      (NOTHING),    NS_AFTER_ALL,     NS_PASS, NULL, NULL, 0)
 
 #define NS_OPS(X) NS_WRITEBACK_OPS(X) NS_LEADER_OPS(X)
@@ -127,6 +127,7 @@ struct ns_op {
 
 const struct ns_op *ns_op_find(uint32_t type); /* NULL if the message is not a metadata operation */
 bool ns_op_has(uint32_t type, enum ns_trait trait);
+bool ns_names_overlap(const struct ns_operands *x, const struct ns_operands *y);
 
 /* Does the request move a directory entry to the trash, with everything below it? */
 static inline bool trash_req_takes(const struct trash_req *m)

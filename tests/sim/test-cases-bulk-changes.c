@@ -282,6 +282,13 @@ static void change_while_cut_off(struct actor *a)
     ck_assert_int_eq(a_utimes(a, file, MTIME), 0);
 }
 
+static void contradict(struct actor *a)
+{
+    const struct scene *s = a->arg;
+
+    ck_assert_int_eq(a_utimes(a, find(a, s->n, everyday_name(4)), MTIME + 1), 0);
+}
+
 static void hear_of_loss(struct actor *a)
 {
     const struct scene *s = a->arg;
@@ -298,7 +305,7 @@ START_TEST(the_directory_reports_a_lost_change)
 
     everyday_start(&s, 2, everyday_make_tree);
     (void)everyday_round_trips(&s, 0, change_while_cut_off);
-    (void)everyday_round_trips(&s, 1, read_json);
+    (void)everyday_round_trips(&s, 1, contradict);
     scene_cut(&s, 0, true, true, false);
     (void)everyday_round_trips(&s, 0, hear_of_loss);
 }

@@ -181,6 +181,11 @@ static uint8_t inode_state(struct scene *s)
     return fsm_ino_state(meta_server_fsm(cluster_leader(s->c)->server), s->n);
 }
 
+static void take_the_name(struct actor *a)
+{
+    ck_assert_int_eq(a_make(a, ((struct scene *)a->arg)->ino, "saved", S_IFDIR | 0755, true), 0);
+}
+
 START_TEST(create_is_lost) /* Promise: disconnected-metadata */
 {
     struct scene s = {0};
@@ -189,6 +194,7 @@ START_TEST(create_is_lost) /* Promise: disconnected-metadata */
     ck_assert_uint_eq(inode_state(&s), INO_UNKNOWN);
     scene_cut(&s, 0, true, true, true);
     (void)everyday_round_trips(&s, 1, find_nothing);
+    (void)everyday_round_trips(&s, 1, take_the_name);
     save_end(&s, -TC_E_IO);
     (void)everyday_round_trips(&s, 0, create_another);
     ck_assert_uint_eq(inode_state(&s), INO_DEAD); /* The next scrub deletes its block. */
@@ -227,6 +233,20 @@ START_TEST(lease_is_revoked)
 }
 END_TEST
 
+/* The blocks are on the nodes, under a lease that the leader has never granted. */
+START_TEST(create_is_resent)
+{
+    struct scene s = {0};
+
+    save_begin(&s, WIRE_REQUEST, true);
+    scene_cut(&s, 0, true, true, true);
+    (void)everyday_round_trips(&s, 1, find_nothing);
+    save_end(&s, 0);
+    client_kill(&s.c->clients[0]);
+    (void)everyday_round_trips(&s, 1, read_saved);
+}
+END_TEST
+
 START_TEST(write_is_fenced)
 {
     struct scene s = {0};
@@ -258,7 +278,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {saves,           transactions,      create_is_lost, size_is_recovered, lease_is_revoked,
-                                  write_is_fenced, daemon_is_replaced, saves_over_a_shared_file};
+                                  write_is_fenced, create_is_resent, daemon_is_replaced, saves_over_a_shared_file};
 
     return cases_run("saves", tests, ARRAY_SIZE(tests));
 }

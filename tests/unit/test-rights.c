@@ -205,7 +205,7 @@ static const struct {
     {MSG_COMMIT, "items.ino"},
     {MSG_LOCK, "ino"},
     {MSG_LOCK_END, "ino"},
-    {MSG_STREAM, "ops.ino"}, /* and those in its bodies: in_a_batch */
+    {MSG_STREAM, "ops.ino lost.ino"}, /* and those in its bodies: in_a_batch */
     {MSG_TRASH, "dir to"}, /* and the directories of a list: in_a_batch */
     {MSG_SNAPSHOT, "ino"},
     {MSG_CLONE, "ino from"},

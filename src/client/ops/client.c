@@ -39,10 +39,17 @@ static void fenced(struct tc_client *c)
     }
 }
 
+static void session_opened(struct tc_client *c)
+{
+    lost_leases_retry(c);
+    if (c->writeback) /* The leader records what was lost with the previous session. */
+        writeback_hurry(c);
+}
+
 static const struct link_owner link_owner = {
     .after = writeback_after,
     .restored = rollback_suspect_all,
-    .session_open = lost_leases_retry,
+    .session_open = session_opened,
     .session_ended = leases_session_ended,
     .fenced = fenced,
     .leaving = leaving,

@@ -458,6 +458,7 @@ void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema 
         bool adds = plan_apply(&h);
 
         req_has_ctx(req);
+        ((struct req_ctx *)req)->incarnation = c->link.incarnation; /* It tells which revocations the operation precedes (11.9). */
         writeback_record_result(c, type, adds ? &h.res.attr : NULL);
         writeback_append(c, type, h.plan.now, type == MSG_SETATTR ? directory_of(c, h.inodes[NS_INODE]) : h.ino, h.touched, schema, req);
         if (type != MSG_SETATTR)

@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Handles metadata operations that were acknowledged locally but will never be applied (PROTOCOL 11.9). That happens if a delegation was
- * revoked while the client was suspended, if the leader rejects a batch of the write-back log (writeback.h), or if the session has ended.
- * All later operations in the log are lost along with the first, unless the leader has only skipped that (22.2).
+ * Handles metadata operations that were acknowledged locally but will never be applied (PROTOCOL 11.9). If another client has contradicted
+ * one, it is lost with the operations that depend on it. A former owner loses only the skipped one (22.2). The whole rest of the write-back
+ * log (writeback.h) is lost if the session has ended, or if the servers are too old to accept resent operations.
  *
- * The loss is never silent. It is logged, and the cached state of the affected inodes is dropped. Open files whose create was lost fail
- * permanently. Other affected open files report EIO at their next fsync, and each affected directory at its next change or fsync. The
- * client then returns all its delegations.
+ * The loss is never silent. It is logged and recorded in an event, and the cached state of the affected inodes is dropped. Open files whose
+ * create was lost fail permanently. The next fsync reports EIO, as do the other affected open files, and each affected directory at its
+ * next change or fsync. The client then returns all its delegations.
  */
 #include "client/writeback/writeback_internal.h"
 
 #include "common/base/log.h"
+#include "common/base/test_rules.h"
+#include "namespace/ops.h"
 
 #include <sys/stat.h>
 
@@ -67,11 +69,63 @@ static void unmake(struct tc_client *c, struct inode *i)
     waitq_wake(&i->io_wq);
 }
 
+/* The names point into the log. */
+static struct ns_operands record_operands(const struct writeback_record *r)
+{
+    struct wire_arena arena = {0};
+    struct ns_operands o = {0};
+
+#define DECODE(message, request, ...) \
+    if (r->type == MSG_##message) { \
+        struct request m; \
+\
+        if (wire_decode(slice_of(r->body, (size_t)r->len), &request##_schema, &arena, &m) == 0) \
+            o = ns_op_find(r->type)->operands(&m); \
+    }
+    NS_WRITEBACK_OPS(DECODE)
+    wire_arena_fini(&arena);
+    return o;
+}
+
+static void report_add(struct loss_report *report, const struct writeback_record *r)
+{
+    const struct ns_operands o = record_operands(r);
+    const uint32_t len = MIN(o.names[0].name.n, (uint32_t)NAME_LEN_MAX);
+    const uint64_t k = report->n++;
+
+    if (k >= STREAM_LOST_MAX)
+        return;
+    report->ops[k] = (struct lost_op){.type = r->type, .ino = o.n_names ? o.names[0].dir : o.ino, .name.n = len};
+    if (len)
+        memcpy(report->names[k], o.names[0].name.p, len);
+}
+
+/* One event covers all the operations that were pending at a loss, so it waits until those are settled. */
+void writeback_report_losses(struct writeback *s, struct stream_req *req)
+{
+    s->tell = s->report.n > 0 && (req->first < s->lost_to || s->again);
+    if (s->tell || s->report.n == 0)
+        return;
+    s->reported = s->report;
+    s->report.n = 0;
+    req->n_lost = s->reported.n;
+    req->lost.items = s->reported.ops;
+    req->lost.n = (uint32_t)MIN(req->n_lost, STREAM_LOST_MAX);
+    for (uint32_t k = 0; k < req->lost.n; k++)
+        s->reported.ops[k].name.p = s->reported.names[k];
+}
+
 static void record_lose(struct tc_client *c, const struct writeback_record *r)
 {
     struct writeback *s = c->writeback;
-    bool changes = r->type != STREAM_OP_END;
+    bool changes = r->type != STREAM_OP_END; /* An END is not an application's operation. */
 
+    s->tell = true;
+    if (changes) {
+        s->losses++;
+        c->stats.errors++;
+        report_add(&s->report, r);
+    }
     for (unsigned k = 0; k < WRITEBACK_TOUCHED && r->touched[k]; k++) {
         struct inode *i = inode_find(c, r->touched[k]);
 
@@ -97,10 +151,23 @@ void writeback_skip(struct tc_client *c, const struct writeback_record *r)
 {
     LOG_ERR("client", "an asynchronous metadata operation was lost, because another client has taken over its volume", "type=%s dir=%lu",
             msg_name(r->type), (unsigned long)r->touched[0]);
-    c->writeback->losses++;
-    c->stats.errors++;
     record_lose(c, r);
     delegation_end_all(c);
+}
+
+/* @first is the first of @n operations that have been lost together. */
+static void loss_announce(struct tc_client *c, const struct writeback_record *first, unsigned n, int status)
+{
+    struct writeback *s = c->writeback;
+
+    LOG_ERR("client", "asynchronous metadata operations were lost after they had been acknowledged to applications",
+            "error=%s lost=%u first=%s ino=%lu dir=%lu", tc_error_name(status), n, msg_name(first->type), (unsigned long)first->ino,
+            (unsigned long)first->touched[0]);
+    rpc_operation_lost(&c->link, first->number);
+    c->link.lost_from = c->link.lost_from ? c->link.lost_from : first->number;
+    s->lost_to = s->log->next;
+    s->breaks++;
+    loss_set(c, &s->lost, 0);
 }
 
 void writeback_lose(struct tc_client *c, uint64_t from, int status)
@@ -110,32 +177,75 @@ void writeback_lose(struct tc_client *c, uint64_t from, int status)
     unsigned n = 0;
     bool any = false;
 
-    while ((r = writeback_record_next(s, &from, s->log->to))) {
-        bool changes = r->type != STREAM_OP_END; /* An END is not an application's operation. */
-
+    for (; (r = writeback_record_next(s, &from, s->log->to)); from += r->size) {
         any = true;
-        if (changes) {
-            first = first ? first : r;
-            n++;
-            c->link.lost_from = c->link.lost_from ? c->link.lost_from : r->number;
-            s->losses++;
-        }
-        from += r->size;
+        if (r->type != STREAM_OP_END && n++ == 0)
+            first = r;
         record_lose(c, r);
     }
     c->link.settled = s->log->next - 1;
-    if (!any)
-        return;
-    if (first) {
-        rpc_operation_lost(&c->link, first->number);
-        s->breaks++;
-        loss_set(c, &s->lost, 0);
-        LOG_ERR("client", "asynchronous metadata operations were lost after they had been acknowledged to applications",
-                "error=%s lost=%u first=%s ino=%lu dir=%lu",
-                tc_error_name(status), n, msg_name(first->type), (unsigned long)first->ino, (unsigned long)first->touched[0]);
+    if (first)
+        loss_announce(c, first, n, status);
+    if (any)
+        delegation_end_all(c);
+}
+
+/* ---- the operations that depend on a lost one ---- */
+
+struct lost_record {
+    struct writeback_record *r;
+    struct ns_operands operands;
+};
+
+static bool is_directory_of(const struct ns_operands *o, uint64_t ino)
+{
+    return (o->n_names > 0 && o->names[0].dir == ino) || (o->n_names > 1 && o->names[1].dir == ino);
+}
+
+/* Whether it takes a name from an inode that does not get another. */
+static bool deletes(const struct lost_record *op)
+{
+    unsigned inodes = 0;
+
+    for (unsigned k = 0; k < WRITEBACK_TOUCHED && op->r->touched[k]; k++)
+        inodes += !is_directory_of(&op->operands, op->r->touched[k]);
+    return op->r->type == MSG_UNLINK || (op->r->type == MSG_RENAME && inodes > 1);
+}
+
+/* A program may delete a file because it has just made a copy, so a deletion depends on every earlier operation that adds a name. */
+static bool depends_on(const struct lost_record *op, const struct lost_record *lost)
+{
+    for (unsigned i = 0; i < WRITEBACK_TOUCHED && lost->r->touched[i]; i++) {
+        for (unsigned k = 0; k < WRITEBACK_TOUCHED; k++) {
+            if (op->r->touched[k] == lost->r->touched[i] && !is_directory_of(&lost->operands, lost->r->touched[i]))
+                return true;
+        }
     }
-    c->stats.errors += n;
-    s->tell = true;
+    return ns_names_overlap(&op->operands, &lost->operands) ||
+           (deletes(op) && lost->r->type != MSG_UNLINK && lost->r->type != MSG_SETATTR);
+}
+
+void writeback_lose_dependents(struct tc_client *c, uint64_t from, int status)
+{
+    struct writeback *s = c->writeback;
+    struct lost_record *lost = tc_calloc(s->log->next - c->link.settled, sizeof(*lost));
+    struct writeback_record *r;
+    unsigned n = 0;
+
+    for (; (r = writeback_record_next(s, &from, s->log->to)); from += r->size) {
+        bool is_lost = n == 0;
+
+        lost[n] = (struct lost_record){r, record_operands(r)};
+        for (unsigned k = 0; k < n && !is_lost && r->type != STREAM_OP_END && TC_RULE(LOSS_DEPENDENTS); k++)
+            is_lost = depends_on(&lost[n], &lost[k]);
+        if (is_lost)
+            record_lose(c, lost[n++].r);
+    }
+    ASSERT(n > 0);
+    loss_announce(c, lost[0].r, n, status);
+    while (--n > 0) /* In this order, a daemon that takes over in between finds the remaining ones again. */
+        lost[n].r->type = 0;
+    free(lost);
     delegation_end_all(c);
 }
 

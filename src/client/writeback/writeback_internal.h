@@ -7,6 +7,7 @@
 #pragma once
 
 #include "client/writeback/writeback.h"
+#include "namespace/rules.h"
 
 #define WRITEBACK_LOG_BYTES (1u << 20)
 #define DELEGATION_CHANGES_MANY 3u  /* changes in one directory that make its delegation worthwhile */
@@ -15,7 +16,7 @@
 /* One operation in the log. */
 struct writeback_record {
     uint32_t size;   /* in bytes, including the body; a multiple of 8 */
-    uint32_t type;   /* as in struct stream_op; 0 marks padding or a record that was merged into the next one */
+    uint32_t type;   /* as in struct stream_op; 0 marks padding, or a record that was lost or merged into the next one */
     uint64_t number; /* counts from 1 in each session */
     uint64_t time, ino; /* as in struct stream_op */
     uint64_t touched[WRITEBACK_TOUCHED]; /* the inodes that it changes, padded with zeros */
@@ -40,6 +41,13 @@ struct writeback_log {
     uint8_t bytes[WRITEBACK_LOG_BYTES];
 };
 
+/* The losses that the leader records in an event. */
+struct loss_report {
+    uint64_t n;
+    struct lost_op ops[STREAM_LOST_MAX]; /* Their names get their addresses when they are sent. */
+    char names[STREAM_LOST_MAX][NAME_LEN_MAX];
+};
+
 struct writeback { // NOLINT(clang-analyzer-optin.performance.Padding): there is one per client, and its members are grouped by topic
     struct tc_client *c;
     struct writeback_log *log;
@@ -57,6 +65,8 @@ struct writeback { // NOLINT(clang-analyzer-optin.performance.Padding): there is
     uint64_t losses; /* operations that were acknowledged but not applied */
     uint64_t breaks; /* how often that has happened, other than in a tree that this client no longer owns */
     struct pending_loss lost; /* The next fsync reports this. */
+    uint64_t lost_to; /* the number of the next operation when the last loss became known */
+    struct loss_report report, reported; /* for the next batch, and in the one in flight */
     uint64_t asks; /* changes that were sent to the leader instead */
     bool tell; /* The leader must be told of a loss, with an empty batch if necessary. */
     struct env_task task; /* sends the next batch */
@@ -87,7 +97,10 @@ void writeback_kick(struct tc_client *c);
 struct writeback_record *writeback_record_next(const struct writeback *s, uint64_t *at, uint64_t to);
 /* Reports the operations from the byte position @from onwards as lost (lost_ops.c). @status is the error of the first. */
 void writeback_lose(struct tc_client *c, uint64_t from, int status);
-void writeback_skip(struct tc_client *c, const struct writeback_record *r); /* The same for @r alone. */
+/* The same for the operation at @from and those that depend on it, and turns the latter into padding. */
+void writeback_lose_dependents(struct tc_client *c, uint64_t from, int status);
+void writeback_report_losses(struct writeback *s, struct stream_req *req); /* Adds the losses that are due for an event to @req. */
+void writeback_skip(struct tc_client *c, const struct writeback_record *r); /* Reports @r alone (PROTOCOL 22.2). */
 
 /* Finds or creates the log in the takeover state. If that is impossible, *@ret_kept is false and the caller must free the result. */
 struct writeback_log *writeback_log_open(struct tc_client *c, bool *ret_kept);

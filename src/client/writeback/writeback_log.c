@@ -275,7 +275,8 @@ static struct writeback_record *set_before(const struct writeback *s, const stru
     if (s->set_at < s->log->sent || s->log->to == s->log->from)
         return NULL;
     r = record_at(s, s->set_at);
-    if (s->set_at + r->size != s->log->to || r->type != MSG_SETATTR || old->ino != req->ino || old->vseq != req->vseq)
+    if (s->set_at + r->size != s->log->to || r->type != MSG_SETATTR || old->ino != req->ino || old->vseq != req->vseq ||
+        old->ctx.incarnation != s->c->link.incarnation)
         return NULL;
     /* A later change of owner clears setuid from the new mode, which a merged request would not do. */
     return (old->mask & SET_MODE) && (req->mask & (SET_UID | SET_GID | SET_KILL_PRIV)) ? NULL : r;
@@ -428,6 +429,16 @@ static void record_settle(struct tc_client *c, const struct writeback_record *r,
     }
 }
 
+static unsigned records_count(const struct writeback *s, uint64_t from)
+{
+    const struct writeback_record *r;
+    unsigned n = 0;
+
+    for (; (r = writeback_record_next(s, &from, s->log->to)); from += r->size)
+        n++;
+    return n;
+}
+
 /* Settles one operation at a time, so that its side effects see the earlier operations as settled and the later ones as pending. */
 static void batch_settle(struct tc_client *c, const struct stream_res *res)
 {
@@ -446,13 +457,21 @@ static void batch_settle(struct tc_client *c, const struct stream_res *res)
         if (!skipped)
             record_settle(c, r, res);
     }
-    if (writeback_record_next(s, &at, to)) { /* This operation was not applied, so no later one will be. */
-        writeback_lose(c, at, tc_error_from_wire(res->status));
-        to = s->log->to;
-        s->n_behind = 0;
+    if (writeback_record_next(s, &at, to)) { /* This operation was not applied. */
+        const int status = tc_error_from_wire(res->status);
+
+        if (!res->resumes)
+            writeback_lose(c, at, status);
+        else if (status != -TC_E_AGAIN)
+            writeback_lose_dependents(c, at, status);
+        at = !res->resumes ? s->log->to : status != -TC_E_AGAIN ? at + record_at(s, at)->size : at;
+        s->n_behind = records_count(s, at);
+        s->awaited = s->log->next - 1;
     }
-    s->log->sent = to;
-    takeover_mem_store(&s->log->from, to);
+    r = writeback_record_next(s, &at, s->log->to);
+    c->link.settled = (r ? r->number : s->log->next) - 1; /* This passes over the operations that were lost with an earlier one. */
+    s->log->sent = at;
+    takeover_mem_store(&s->log->from, at);
     takeover_mem_store(&s->log->n, res->n);
 }
 
@@ -484,7 +503,7 @@ static void writeback_done(struct rpc *r, int status, const void *res)
     }
     waitq_wake(&s->settled_wq);
     waitq_wake(&s->room_wq);
-    if (!writeback_idle(c))
+    if (!writeback_idle(c) || s->tell)
         writeback_send(&s->task);
 }
 
@@ -494,7 +513,8 @@ static void writeback_send(struct env_task *t)
 {
     struct writeback *s = container_of(t, struct writeback, task);
     struct tc_client *c = s->c;
-    struct stream_req req = {.n = s->log->n + 1, .first = s->log->next, .want_inos = s->want_inos, .ops = {s->ops, 0}};
+    struct stream_req req = {.n = s->log->n + 1, .first = s->log->next, .want_inos = s->want_inos, .ops = {s->ops, 0},
+                             .resends = true, .lost_to = s->lost_to};
     struct writeback_record *r;
     uint64_t at = s->log->from, to;
 
@@ -507,13 +527,15 @@ static void writeback_send(struct env_task *t)
     for (; req.ops.n < STREAM_OPS_MAX && (r = writeback_record_next(s, &at, to)); at += r->size) {
         if (req.ops.n == 0)
             req.first = r->number;
+        if (r->number != req.first + req.ops.n) /* A batch has consecutive numbers, and the operation before this one was lost. */
+            break;
         s->ops[req.ops.n++] = (struct stream_op){.type = r->type, .time = r->time, .ino = r->ino, .body = {r->body, (uint32_t)r->len}};
     }
     if (req.ops.n == 0 && !s->want_inos && !s->tell && !s->again)
         return;
     if (s->kept)
         takeover_mem_need_version(c->link.keep, TAKEOVER_MEM_VERSION_NAMES);
-    s->tell = false;
+    writeback_report_losses(s, &req);
     s->log->sent = at;
     takeover_mem_store(&s->log->under_way, req.n);
     s->n_behind -= s->again ? 0 : req.ops.n;
@@ -539,8 +561,9 @@ void writeback_session_ended(struct tc_client *c)
     memset(s->log->inos, 0, sizeof(s->log->inos));
     s->log->next = 1;
     s->n_behind = 0;
-    s->tell = s->want_inos = s->again = false;
-    c->link.settled = s->awaited = s->spent_index = s->first_epoch = 0;
+    s->want_inos = s->again = false;
+    s->tell = s->report.n > 0;
+    c->link.settled = s->lost_to = s->awaited = s->spent_index = s->first_epoch = 0;
     waitq_wake(&s->settled_wq);
     waitq_wake(&s->room_wq);
 }

@@ -210,8 +210,12 @@
     X(MISSED_EPOCH, "6.5: who missed an epoch forgets a newcomer's acknowledgements (off: counts them)") \
     X(CLEAN_BEFORE, "7: clean is claimed of an X granted on a clean inode (off: of any)") \
     X(STREAM_ONCE, "11.2: a batch is applied once, and in order (off: as it comes)") \
-    X(STREAM_REST, "11.9: behind an operation that cannot be applied none is (off: the others are)") \
+    X(STREAM_REST, "11.2: behind an operation that cannot be applied none is (off: the others are)") \
     X(LOSS_ALONE, "11.4: a request that follows a lost operation and deletes nothing is sent again (off: it fails)") \
+    X(RESEND, "11.9: an operation whose lease was revoked is applied unless it was contradicted (off: it is lost)") \
+    X(CONTRADICTED, "11.9: the changes of other clients contradict a resent operation (off: they are not recorded)") \
+    X(RESEND_RECALL, "11.9: read leases are recalled before a resent operation is applied (off: they stay)") \
+    X(LOSS_DEPENDENTS, "11.9: a loss takes dependent operations and later deletions with it (off: they are resent)") \
     X(STREAM_AFTER, "11.4: a request is applied behind what its stream had answered before (off: at once)") \
     X(D_RECALL, "11.6: who looks into a directory waits until nobody else holds it (off: sees what is committed)") \
     X(D_LATE, "11.7: a reference known from a list alone spares nobody that wait (off: it does)") \

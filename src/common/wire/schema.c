@@ -94,6 +94,7 @@ WIRE_DEFINE(commit_req, COMMIT_REQ)
 WIRE_DEFINE(commit_result, COMMIT_RESULT)
 WIRE_DEFINE(commit_res, COMMIT_RES)
 WIRE_DEFINE(stream_op, STREAM_OP)
+WIRE_DEFINE(lost_op, LOST_OP)
 WIRE_DEFINE(stream_req, STREAM_REQ)
 WIRE_DEFINE(stream_res, STREAM_RES)
 WIRE_DEFINE(schedule, SCHEDULE)
@@ -522,6 +523,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(commit_result),
     ANY(commit_res),
     ANY(stream_op),
+    ANY(lost_op),
     ANY(stream_req),
     ANY(stream_res),
     ANY(schedule),

@@ -72,7 +72,7 @@ enum cluster_level {
     LEVEL_EVIDENCE = 24, /* nothing is discarded without evidence: verified replicas, lost blocks and the expiry horizon */
     LEVEL_BOUNDED = 25, /* every log entry stays within the work budget (PROTOCOL 9.10) */
     LEVEL_CLASSES = 26, /* storage classes, with stubs and compressed stripes (PROTOCOL 23) */
-    LEVEL_POSIX = 27,   /* subdirectories are not limited like hard links, and a commit of an unchanged mtime leaves the ctime alone */
+    LEVEL_POSIX = 27,   /* operations are resent (PROTOCOL 11.9), subdirectories have no limit, and a commit can keep the ctime */
     LEVEL_NOW = LEVEL_POSIX,
     LEVEL_FORMATTED = LEVEL_POSIX,   /* where a new cluster starts; higher levels wait for their first use */
 };
@@ -733,9 +733,17 @@ WIRE_DECLARE(commit_res, COMMIT_RES)
 #define STREAM_OP(F, S, L)                                                                     \
     F(u32, type, 1, true) /* MSG_MAKE, LINK, UNLINK, RENAME, SETATTR, or STREAM_OP_END */      \
     F(u64, time, 2, false) /* what its caller was shown: exactly this becomes ctime, mtime and so on (11.13) */ \
-    F(ino, ino, 3, false)  /* MAKE: the number of what is made, of the session's range, ascending; END: the directory */ \
-    F(bin, body, 4, false) /* the request that would have been sent alone, encoded, with an empty ctx */
+    F(ino, ino, 3, false)  /* MAKE: the number of what is made, of the session's range, ascending; END, SETATTR: the directory */ \
+    F(bin, body, 4, false) /* the request that would have been sent alone, encoded; its ctx has at most the incarnation (11.9) */
 WIRE_DECLARE(stream_op, STREAM_OP)
+
+/* An acknowledged operation that will never be applied. */
+#define STREAM_LOST_MAX 8u
+#define LOST_OP(F, S, L)                                                                       \
+    F(u32, type, 1, true)                                                                      \
+    F(ino, ino, 2, true) /* the directory of the name, or without one the inode itself */      \
+    F(str, name, 3, false)
+WIRE_DECLARE(lost_op, LOST_OP)
 
 /* A batch: one entry. The group applies n + 1, answers n again as it did, and ignores all others. */
 #define STREAM_REQ(F, S, L)                                                                    \
@@ -743,7 +751,10 @@ WIRE_DECLARE(stream_op, STREAM_OP)
     F(u64, n, 2, true)       /* of the session's batches, from 1 */                            \
     F(boolean, want_inos, 3, false) /* another range of inode numbers, if less than half is left */ \
     L(stream_op, ops, 4, false)                                                                \
-    F(u64, first, 5, false)  /* number of its first operation; the session counts them from 1 */
+    F(u64, first, 5, false)  /* number of its first operation; the session counts them from 1 */ \
+    F(boolean, resends, 6, false) /* The client understands `resumes` (PROTOCOL 11.9). */ \
+    F(u64, lost_to, 7, false)     /* The operations below this number were acknowledged before the client learned of its last loss. */ \
+    L(lost_op, lost, 8, false) F(u64, n_lost, 9, false) /* for an event: the first of the losses since its last report, and their number */
 WIRE_DECLARE(stream_req, STREAM_REQ)
 
 #define STREAM_RES(F, S, L)                                                                    \
@@ -760,7 +771,8 @@ WIRE_DECLARE(stream_req, STREAM_REQ)
                                                                                        leader's, not in a kept answer */ \
     F(boolean, spent, 15, false) /* a credit was not renewed, so the session's delegations below quotas must end (PROTOCOL 15.5) */ \
     F(u32, passed, 16, false) /* After `done`, this many more operations were applied or skipped (PROTOCOL 22.2). */ \
-    F(bin, skipped, 17, false) /* a bit for each operation of the batch */
+    F(bin, skipped, 17, false) /* a bit for each operation of the batch */ \
+    F(boolean, resumes, 18, false) /* The rest belongs in the next batch. Its first operation is lost, unless `status` is AGAIN. */
 WIRE_DECLARE(stream_res, STREAM_RES)
 
 /* How many snapshots of each kind are kept; 0: none are made. */

@@ -10,6 +10,7 @@
 #include "meta/clone/clone_int.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/versions.h"
+#include "meta/fsm/fsm_resend.h"
 
 static bool is_settled(const struct inode *in)
 {
@@ -51,6 +52,7 @@ static int clone_from(struct fsm *f, struct inode *in, uint64_t file, const stru
     in->ctime = MAX(in->ctime, f->now);
     in->written = 0;
     write_once_note(f, in);
+    revoked_note_inode(f, in, req->ctx.session);
     inode_touch(f, in);
     return 0;
 }

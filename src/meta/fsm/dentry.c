@@ -11,6 +11,7 @@
  */
 #include "meta/class/class.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_resend.h"
 #include "meta/owners/owners.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/protected_tree.h"
@@ -36,7 +37,9 @@ static void parent_update(const struct fsm *f, struct inode *in, const struct in
 
 void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const struct dentry *from)
 {
+    revoked_note_name(f, to->dir, to->name, in);
     if (from) {
+        revoked_note_name(f, from->dir, from->name, in);
         (void)version_detach(f, in, from);
         preimage_before_move(f, in);
     }
@@ -69,6 +72,7 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
     uint32_t nlink = in->nlink;
 
     ASSERT(nlink > 0);
+    revoked_note_name(f, e->dir, e->name, in);
     if (!how->recorded)
         version_unlinked(f, in, e);
     if (!in->version)

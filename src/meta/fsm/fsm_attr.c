@@ -8,6 +8,7 @@
  */
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_resend.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/versions.h"
 
@@ -152,6 +153,7 @@ int op_setattr(struct fsm *f, const struct setattr_req *req, const struct stream
     if (req->mask & SET_SIZE)
         set_size(f, in, req);
     plan_apply_attrs(f, &plan, in);
+    revoked_note_inode(f, in, req->ctx.session);
     if (req->mask & (SET_MTIME | SET_MTIME_NOW)) {
         in->utimes_epoch = in->epoch;
         in->utimes_seq = req->vseq;
@@ -290,6 +292,7 @@ int op_setxattr(struct fsm *f, const struct setxattr_req *req)
         xattr_drop(f, in, req->name, old_len);
     in->ctime = MAX(in->ctime, f->now);
     inode_touch(f, in);
+    revoked_note_inode(f, in, req->ctx.session);
     answer_attr(f, req->ctx.session, in, false, 0);
     return 0;
 }
@@ -315,6 +318,7 @@ int op_removexattr(struct fsm *f, const struct removexattr_req *req)
     xattr_drop(f, in, req->name, old_len);
     in->ctime = MAX(in->ctime, f->now);
     inode_touch(f, in);
+    revoked_note_inode(f, in, req->ctx.session);
     answer_attr(f, req->ctx.session, in, false, 0);
     return 0;
 }

@@ -76,6 +76,7 @@ enum fsm_table {
     TAB_RETENTION = 0x80, /* locked files */
     TAB_OWNERS = 0x81, /* 0, directory: its record; client, directory: the client holds it */
     TAB_CLASS = 0x82, /* storage classes and layouts (class/fsm_class_rows.c) */
+    TAB_CHANGED = 0x83, /* directory, bucket: what has changed there since its delegation was revoked (fsm_resend.c) */
     TAB_END,           /* behind the last */
 };
 
@@ -152,7 +153,11 @@ struct dir_shortcut {
     X(16, owner)          /* a directory: the client that has claimed it (owners/fsm_owners.c) */ \
     X(17, owner_serial)   /* the change number of its record, if it has ever had an owner */ \
     X(18, deleted_in)     /* the nearest such directory above the name that it lost last */ \
-    X(19, class_id)       /* the storage class that a directory was given */
+    X(19, class_id)       /* the storage class that a directory was given */ \
+    X(20, revoked_session)     /* the last session whose write lease or delegation was revoked (fsm_resend.c) */ \
+    X(21, revoked_incarnation) /* its first incarnation that does not rely on that lease */ \
+    X(22, revoked_grant)       /* the change number of the entry that had granted it */ \
+    X(23, revoked_changes)     /* what other sessions have changed since */
 #define INODE_EXTENSION_MEMBER(tag, member) uint64_t member;
 
 struct inode {
@@ -336,6 +341,7 @@ struct fsm {
     uint64_t index, term;
     uint64_t now;
     uint64_t expected; /* command.expected */
+    uint32_t resent;   /* while a resent operation is applied, the incarnation under which it was acknowledged; otherwise 0 */
     uint64_t asker;    /* command.key */
     struct fsm_result *res;
     uint64_t changes;   /* that rises with whatever is changed */
@@ -458,6 +464,7 @@ struct wire_str dslot_name(struct fsm *f, const struct inode *dir, const struct 
 bool dslot_decode(struct slice value, uint64_t *ret_ino, uint32_t *ret_mode,
                   struct wire_str *ret_name);
 /* An existing directory that is still linked, and whose names @session may change: STALE, NOTDIR, NOENT, LEASE_CONFLICT. */
+uint64_t name_cookie(const struct fsm *f, struct wire_str name); /* a keyed hash, and the first slot that the name can take */
 int dir_get(struct fsm *f, uint64_t ino, uint64_t session, struct inode **ret);
 bool dir_is_within(struct fsm *f, uint64_t ino, const struct inode *top); /* Is the directory @ino @top, or below it? */
 
@@ -504,6 +511,7 @@ TC_MUST_CHECK int expect_check(const struct fsm *f, const struct expected *e, co
 int lease_check(const struct fsm *f, const struct inode *in, uint64_t session);
 bool lease_own(const struct fsm *f, const struct inode *in, uint64_t session);
 void lease_grant(struct fsm *f, struct inode *in, uint64_t session);
+void lease_grant_revoked(struct fsm *f, struct inode *in, struct session *s, uint64_t reach); /* It ends at once, as unclean. */
 /* No block of @in is of a higher generation. */
 static inline uint32_t inode_gen(const struct fsm *f, const struct inode *in)
 {

@@ -14,6 +14,7 @@
 #include "meta/fsm/fsm_int.h"
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_locks.h"
+#include "meta/fsm/fsm_resend.h"
 #include "meta/fsm/fsm_salvage.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/versions.h"
@@ -356,6 +357,13 @@ static void commit_end(struct fsm *f, struct inode *in, struct session *s,
     lease_end(f, in);
 }
 
+void lease_grant_revoked(struct fsm *f, struct inode *in, struct session *s, uint64_t reach)
+{
+    lease_grant(f, in, s->id);
+    in->lease.reach = reach;
+    commit_end(f, in, s, &(struct commit_item){.action = COMMIT_RELEASE_KEEP_O, .data_state = DATA_UNCLEAN}, &(struct commit_result){0});
+}
+
 static int commit_one(struct fsm *f, struct session *s, const struct commit_item *it,
                       struct commit_result *res)
 {
@@ -385,6 +393,8 @@ static int commit_one(struct fsm *f, struct session *s, const struct commit_item
     }
     if (!it->unwritten || !TC_RULE(READERS_WRITE_NOT))
         in->written = 0;
+    if (!it->unwritten || it->cut)
+        revoked_note_inode(f, in, s->id);
     if (it->action != COMMIT_KEEP)
         commit_end(f, in, s, it, res);
     if (fsm_has_quotas(f))
@@ -422,6 +432,10 @@ int op_commit(struct fsm *f, const struct commit_req *req)
     }
     if (fence)
         session_fence(f, s); /* one map epoch for all of them */
+    for (uint32_t i = 0; i < req->items.n && req->ctx.seq == 0; i++) { /* Only the leader's own commits have no number. */
+        if (res.items.items[i].status == 0)
+            revoked_mark(f, fsm_inode_get(f, req->items.items[i].ino), s, req->items.items[i].gcount);
+    }
     fsm_reply(f, &commit_res_schema, &res);
     return 0;
 }
@@ -454,6 +468,8 @@ int op_size_recovered(struct fsm *f, const struct cmd_size_recovered *cmd)
     in->bound = inode_reach(in);
     if (lost_wrote(in, cmd) || !TC_RULE(RECOVERY_WRITES_NOT))
         in->written = 0;
+    if (lost_wrote(in, cmd))
+        revoked_note_inode(f, in, ended.session);
     lease_end(f, in);
     if (cmd->found) {
         uint64_t mtime = mtime_of(f, in, cmd->mtime);

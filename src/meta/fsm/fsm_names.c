@@ -9,6 +9,7 @@
 #include "common/base/test_rules.h"
 #include "meta/class/class.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_resend.h"
 #include "meta/fsm/fsm_salvage.h"
 #include "meta/owners/owners.h"
 #include "meta/retention/retention.h"
@@ -456,6 +457,7 @@ static void reap_rows(struct fsm *f, struct inode *in)
         row_del(f, key_u64(TAB_TARGET, in->ino));
     if (in->unclean_from)
         row_del(f, key_u64(TAB_UNCLEAN, in->ino));
+    revoked_forget(f, in);
     row_del_once(f, key_u64(TAB_ORPHAN, in->ino));
 }
 

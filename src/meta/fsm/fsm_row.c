@@ -643,7 +643,7 @@ int meta_load(struct fsm *f)
 
 #define NAME_SEARCH_MAX 4096u
 
-static uint64_t name_cookie(const struct fsm *f, struct wire_str name)
+uint64_t name_cookie(const struct fsm *f, struct wire_str name)
 {
     uint8_t out[crypto_shorthash_BYTES];
     uint64_t h;

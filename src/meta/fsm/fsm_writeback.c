@@ -6,7 +6,7 @@
  * The client has already reported these operations as successful. Each is the request that would have been sent synchronously, and the same
  * function applies it, but with the timestamp and the inode number that the application has seen. Each operation sees the effects of those
  * before it. The first one that fails ends the batch: the earlier ones stand, and the later ones are not applied. Batches are numbered and
- * the last reply is stored, so each is applied only once.
+ * the last reply is stored, so each is applied only once. fsm_resend.c judges the operations whose leases have been revoked.
  *
  * The client recalled nobody's leases, so it may change only what no other client can depend on: the entries of directories that are
  * delegated to it (leased to it exclusively), and the inodes in those directories, except for those that another client has leased and for
@@ -17,6 +17,7 @@
  */
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_resend.h"
 #include "meta/owners/owners.h"
 #include "namespace/ops.h"
 
@@ -39,12 +40,12 @@ static void ino_used(struct stream *t, uint64_t ino)
     t->ino_from[0] = ino_count(ino) + 1;
 }
 
-/* Allocates another range if less than half of one is left. The leader says in f->expected whether there is disk space for new files. */
+/* Allocates another range if less than half of one is left. */
 static void ino_give(struct fsm *f, struct stream *t, struct stream_res *res)
 {
     unsigned i = t->ino_from[0] < t->ino_to[0];
 
-    if (!f->expected || t->ino_to[1] || (i && t->ino_to[0] - t->ino_from[0] >= STREAM_INOS / 2))
+    if (!(f->expected & BATCH_HAS_ROOM) || t->ino_to[1] || (i && t->ino_to[0] - t->ino_from[0] >= STREAM_INOS / 2))
         return;
     res->ino_from = t->ino_from[i] = f->next_ino;
     res->ino_to = t->ino_to[i] = f->next_ino += STREAM_INOS;
@@ -63,11 +64,16 @@ bool stream_ino_open(const struct fsm *f, uint64_t ino)
 
 /* ---- what the sender may change ---- */
 
+static bool holds(const struct fsm *f, const struct session *s, const struct inode *in)
+{
+    return lease_own(f, in, s->id) || revoked_from(f, in, s);
+}
+
 static bool holds_dir(struct fsm *f, const struct session *s, uint64_t ino)
 {
     const struct inode *dir = fsm_inode_get(f, ino);
 
-    return dir && S_ISDIR(dir->mode) && lease_own(f, dir, s->id);
+    return dir && S_ISDIR(dir->mode) && holds(f, s, dir);
 }
 
 /* If @ino is not a directory, the operation itself fails. */
@@ -75,7 +81,7 @@ static int may_fill(struct fsm *f, const struct session *s, uint64_t ino)
 {
     const struct inode *dir = fsm_inode_get(f, ino);
 
-    return dir && S_ISDIR(dir->mode) && !lease_own(f, dir, s->id) ? -TC_E_LEASE_LOST : 0;
+    return dir && S_ISDIR(dir->mode) && !holds(f, s, dir) ? -TC_E_LEASE_LOST : 0;
 }
 
 /* Returns whether @s may change @in, which has a name in a directory that is delegated to @s. */
@@ -83,7 +89,7 @@ static bool may_change(struct fsm *f, const struct session *s, const struct inod
 {
     if (lease_check(f, in, s->id) < 0)
         return false;
-    return S_ISDIR(in->mode) || in->nlink <= 1 || lease_own(f, in, s->id);
+    return S_ISDIR(in->mode) || in->nlink <= 1 || holds(f, s, in);
 }
 
 /* The same for an inode that is given by its number, whose directory must therefore be known. */
@@ -107,7 +113,7 @@ static int may_take(struct fsm *f, const struct session *s, uint64_t parent, str
     in = fsm_inode_get(f, slot.ino);
     if (!in)
         return -TC_E_DAMAGED;
-    if (!may_change(f, s, in) || (goes && S_ISDIR(in->mode) && !lease_own(f, in, s->id)))
+    if (!may_change(f, s, in) || (goes && S_ISDIR(in->mode) && !holds(f, s, in)))
         return -TC_E_LEASE_LOST;
     return 0;
 }
@@ -118,7 +124,7 @@ static int may_set(struct fsm *f, const struct session *s, uint64_t ino)
 
     if (!in)
         return -TC_E_STALE;
-    if (lease_own(f, in, s->id))
+    if (holds(f, s, in))
         return 0;
     return may_change_ino(f, s, in) ? 0 : -TC_E_LEASE_LOST;
 }
@@ -133,6 +139,8 @@ static int admit_make(struct fsm *f, const struct session *s, const struct strea
         return r;
     if (!in_range(&s->stream, 0, op->ino) && !in_range(&s->stream, 1, op->ino))
         return -TC_E_INVAL;
+    if (f->resent) /* See resend_made(). */
+        m->want = 0;
     m->excl = true; /* the sender has reported a new inode, so an existing one will not do */
     return m->share || (ino_share(op->ino) != ino_share(m->parent) && TC_RULE(SHARE_MADE)) ? -TC_E_INVAL : 0;
 }
@@ -144,7 +152,7 @@ static int admit_link(struct fsm *f, const struct session *s, const struct strea
 
     (void)op;
     /* Another link affects no other client, so with the write lease it does not matter where the existing links are. */
-    if (r == 0 && in && in->nlink && !S_ISDIR(in->mode) && !lease_own(f, in, s->id) && !may_change_ino(f, s, in))
+    if (r == 0 && in && in->nlink && !S_ISDIR(in->mode) && !holds(f, s, in) && !may_change_ino(f, s, in))
         r = -TC_E_LEASE_LOST;
     return r;
 }
@@ -152,7 +160,7 @@ static int admit_link(struct fsm *f, const struct session *s, const struct strea
 static int admit_unlink(struct fsm *f, const struct session *s, const struct stream_op *op, const struct unlink_req *m)
 {
     (void)op;
-    quota_batch_closed(f, m->closed);
+    quota_batch_closed(f, f->resent ? 0 : m->closed);
     return may_take(f, s, m->parent, m->name, true);
 }
 
@@ -161,13 +169,16 @@ static int admit_rename(struct fsm *f, const struct session *s, const struct str
     int r = may_take(f, s, m->parent, m->name, false);
 
     (void)op;
-    quota_batch_closed(f, m->closed);
+    quota_batch_closed(f, f->resent ? 0 : m->closed);
     return r < 0 ? r : may_take(f, s, m->new_parent, m->new_name, !(m->flags & RENAME_FLAG_EXCHANGE));
 }
 
-static int admit_setattr(struct fsm *f, const struct session *s, const struct stream_op *op, const struct setattr_req *m)
+static int admit_setattr(struct fsm *f, const struct session *s, const struct stream_op *op, struct setattr_req *m)
 {
-    (void)op;
+    const struct inode *in = f->resent ? fsm_inode_get(f, m->ino) : NULL;
+
+    if (in && S_ISREG(in->mode) && in->mtime > op->time && !in->utimes_epoch) /* A later write of the sender has been recovered. */
+        m->mask &= ~(uint32_t)(SET_MTIME | SET_MTIME_NOW);
     return m->mask & SET_SIZE ? -TC_E_INVAL : may_set(f, s, m->ino); /* A truncate may have to wait for other clients. */
 }
 
@@ -177,11 +188,13 @@ static int do_end(struct fsm *f, struct session *s, const struct stream_op *op)
 
     if (dir && S_ISDIR(dir->mode) && lease_own(f, dir, s->id)) /* Otherwise it was revoked, or the directory is gone. */
         dir_lease_end(f, dir, LEASE_S, 0);
+    if (dir && S_ISDIR(dir->mode) && dir->revoked_session == s->id)
+        revoked_forget(f, dir);
     return 0;
 }
 
 /* Returns SKIPPED for an operation of a former owner, which must not cost it those in other trees (PROTOCOL 22.2). */
-static int operate(struct fsm *f, struct session *s, const struct stream_op *op)
+static int operate(struct fsm *f, struct session *s, const struct stream_req *req, const struct stream_op *op)
 {
     struct slice body = slice_of(op->body.p, op->body.n);
     int r;
@@ -195,8 +208,16 @@ static int operate(struct fsm *f, struct session *s, const struct stream_op *op)
         if (r == 0 && owner_check(f, s, op->type, &m) < 0) \
             return SKIPPED; \
         if (r == 0) \
+            r = resend_check(f, req, op->type, &m, op == req->ops.items); \
+        f->now = f->resent ? f->clock : f->now; /* Other clients have seen the time in between without it. */ \
+        if (r == 0) \
             r = admit_##name(f, s, op, &m); \
-        return r < 0 ? r : op_##name(f, &m, op); \
+        if (r == 0) \
+            r = op_##name(f, &m, op); \
+        if (r == 0 && f->resent && op->type == MSG_MAKE) \
+            resend_made(f, fsm_inode_get(f, op->ino), s, (const void *)&m, op->time); \
+        f->resent = 0; \
+        return r; \
     }
     switch (op->type) {
         NS_WRITEBACK_OPS(OPERATE)
@@ -268,7 +289,7 @@ static uint32_t operate_all(struct fsm *f, struct session *s, const struct strea
         uint64_t changes = f->changes;
 
         f->now = op->time ? MIN(op->time, f->clock) : f->clock; /* The leader has made sure that the clock is not behind. */
-        *ret_status = operate(f, s, op);
+        *ret_status = operate(f, s, req, op);
         if (*ret_status == 0 && op->type == MSG_MAKE)
             ino_used(&s->stream, op->ino);
         if (f->io_error < 0)
@@ -330,6 +351,20 @@ static void settle(struct stream *t, const struct stream_req *req, uint32_t done
         t->settled = behind - 1;
 }
 
+/* The same for a client that sends the rest again. A request is refused if any operation before it was lost (PROTOCOL 11.4). */
+static void settle_resumed(struct stream *t, const struct stream_req *req, uint32_t done, bool lost)
+{
+    const uint64_t next = req->first + done;
+
+    t->lost_to = MAX(t->lost_to, req->lost_to);
+    if (lost && next >= t->lost_to) {
+        t->lost = next;
+        t->lost_to = next + 1;
+    }
+    if (next + lost > t->settled + 1)
+        t->settled = next + lost - 1;
+}
+
 /* `done` stops at the first skipped operation, so that a daemon which knows nothing of skipping never takes that for applied. */
 static void skips_report(struct stream_res *res, const uint8_t skipped[STREAM_OPS_MAX / 8])
 {
@@ -364,7 +399,12 @@ int op_stream(struct fsm *f, const struct stream_req *req)
     res.status = tc_error_to_wire(status);
     res.spent = credit_take_spent(f);
     t->n = req->n;
-    settle(t, req, res.done);
+    if (req->resends && fsm_level(f) >= LEVEL_POSIX) {
+        res.resumes = res.done < req->ops.n;
+        settle_resumed(t, req, res.done, res.resumes && status != -TC_E_AGAIN);
+    } else {
+        settle(t, req, res.done);
+    }
     skips_report(&res, skipped);
     if (req->want_inos)
         ino_give(f, t, &res);

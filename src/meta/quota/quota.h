@@ -123,6 +123,8 @@ const struct quota_limits *quota_limits_of(const struct fsm *f, uint64_t dir);
 void quota_lost(struct fsm *f, const struct inode *dir);
 /* Returns whether there is a quota at or above @dir. */
 bool quota_above(struct fsm *f, const struct inode *dir);
+/* Returns the directory of the nearest quota at or above @dir, or 0. */
+uint64_t quota_nearest(struct fsm *f, const struct inode *dir);
 /* Returns the reach for a new write lease on @in. It is at least @from, and without a quota it is at least @want. */
 uint64_t quota_reach(struct fsm *f, const struct inode *in, uint64_t from, uint64_t want);
 /*

@@ -45,8 +45,6 @@ struct quota_room {
 /* Returns NULL if @dir has no quota of its own. */
 struct quota *quota_at(const struct fsm *f, uint64_t dir);
 struct quota_room quota_room_in(struct fsm *f, const struct inode *dir);
-/* Returns the directory of the nearest quota at or above @dir, or 0. */
-uint64_t quota_nearest(struct fsm *f, const struct inode *dir);
 
 /* Returns the next quota at or above *@dir, or NULL, and sets *@dir to the parent of that quota's directory. */
 struct quota *quota_next(struct fsm *f, const struct inode **dir);

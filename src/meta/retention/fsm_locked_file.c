@@ -2,6 +2,7 @@
 /* Decides what may happen to a locked file (PROTOCOL 21.1), and is the only place that stores a file's lock. */
 #include "meta/retention/retention_int.h"
 #include "meta/versions/version_rows.h"
+#include "meta/fsm/fsm_resend.h"
 
 #define S3_RECORD "user.tercet.s3" /* DISK_FORMAT.md describes its lines. */
 #define S3_RECORD_ACL "acl: "
@@ -130,6 +131,7 @@ void lock_store(struct fsm *f, struct inode *in, struct retention r, bool hold)
     retention_granted(f, r.until);
     tally_add(f, in);
     tree_count(f, in, 1);
+    revoked_note_inode(f, in, 0);
     inode_touch(f, in);
 }
 

@@ -14,6 +14,7 @@
 #include "meta/backup/server_history.h"
 #include "meta/status/server_activity.h"
 #include "meta/status/server_notify.h"
+#include "meta/fsm/fsm_resend.h"
 
 /* ---- time, proposals ---- */
 
@@ -83,7 +84,7 @@ int server_propose(struct meta_server *s, uint32_t type, struct slice body, void
     if (type == MSG_SESSION_OPEN)
         cmd.expected = s->cfg.session_ttl_ms;
     if (type == MSG_STREAM)
-        cmd.expected = replica_has_room(s->replica, &other); /* for what inodes of another range take */
+        cmd.expected = (replica_has_room(s->replica, &other) ? BATCH_HAS_ROOM : 0) | ((const struct meta_op *)cookie)->batch_flags;
     if (ns_op_has(type, NS_DELETES))
         cmd.expected = quota_closed(s, cookie);
     cmd.key = keys_asker(s, cookie);

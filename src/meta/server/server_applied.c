@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 
 #include "meta/sharing/server_lock_queue.h"
+#include "meta/sharing/server_resend.h"
 
 /* ---- applied ---- */
 
@@ -162,6 +163,8 @@ void mutation_applied(struct meta_server *s, struct meta_op *op, const struct fs
     }
     if (!op)
         return;
+    if (op->batch_flags)
+        resend_applied(op);
     if (op->kind == OP_INTERNAL) {
         if (op->applied)
             op->applied(s, op, res->status);
@@ -170,6 +173,8 @@ void mutation_applied(struct meta_server *s, struct meta_op *op, const struct fs
             survey_log(s, op->msg);
         if (op->type == MSG_TRASH && res->status == 0 && trash_req_takes(op->msg) && fsm_is_dir(s->fsm, op->named[0]))
             quota_tree_deleted(s, ((const struct trash_req *)op->msg)->dir);
+        if (op->type == MSG_STREAM && res->status == 0 && !res->duplicate)
+            losses_report(s, op->msg);
         mutation_answer(s, op, res);
         if (op->type == MSG_LOCK || op->type == MSG_LOCK_END)
             lock_queue_applied(s, op, res);

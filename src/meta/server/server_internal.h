@@ -110,6 +110,7 @@ struct meta_op {
     bool answered;    /* by another copy's entry: ends as soon as its waits are over */
     bool claims;      /* waits in no queue until others have given back S of a directory (server_delegation.c) */
     bool told;        /* S of others was recalled, holders of X told */
+    unsigned batch_flags; /* enum batch_flags, if it is a batch that begins with a resent operation (server_resend.c) */
     uint64_t asked;   /* inode whose holder was asked for this request */
     uint64_t asked_x; /* that X's gcount */
     uint64_t follows_x; /* LEASE_GET_X: the X (gcount) whose release is in the log already */
@@ -624,6 +625,8 @@ void release_unknown_x(struct meta_server *s, struct meta_session *x, uint64_t i
 
 /* ---- server_writeback.c ---- */
 #define STREAM_KEY (UINT64_C(1) << 62) /* in the session of a batch's key in lead->by_seq */
+/* The quoted path of @name in the directory @ino, or of @ino itself if @name is empty. The caller frees it. */
+char *path_quoted(struct meta_server *s, uint64_t ino, struct wire_str name);
 void stream_request(struct meta_server *s, const struct request *q);
 /* The request has to follow a batch that is still to come: it is dispatched anew then, or was answered. */
 bool stream_holds(struct meta_server *s, const struct request *q, struct buf *head, struct buf *payload);

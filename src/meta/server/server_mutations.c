@@ -16,6 +16,7 @@
 #include "meta/retention/retention.h"
 #include "meta/sharing/server_handoff.h"
 #include "meta/sharing/server_preconditions.h"
+#include "meta/sharing/server_resend.h"
 #include "meta/versions/versions.h"
 
 #include <sys/stat.h>
@@ -209,7 +210,9 @@ void op_ready(struct meta_op *op)
 {
     if (op->lease.waits)
         return;
-    if (op->kind == OP_MUTATION)
+    if (op->batch_flags)
+        resend_ready(op);
+    else if (op->kind == OP_MUTATION)
         mutation_ready(op);
     else if (op->kind == OP_READ)
         read_ready(op);

@@ -347,13 +347,7 @@ static bool names_clash(const struct lease_op *ahead, const struct lease_op *op)
     const struct ns_operands x = op_operands(container_of(ahead, struct meta_op, lease));
     const struct ns_operands y = op_operands(container_of(op, struct meta_op, lease));
 
-    for (const struct ns_name *a = x.names; a < x.names + x.n_names; a++) {
-        for (const struct ns_name *b = y.names; b < y.names + y.n_names; b++) {
-            if (a->dir == b->dir && a->name.n == b->name.n && !memcmp(a->name.p, b->name.p, a->name.n))
-                return true;
-        }
-    }
-    return false;
+    return ns_names_overlap(&x, &y);
 }
 
 bool op_admissible(const struct meta_op *op)

@@ -4,14 +4,15 @@
  * in batches from its write-back log, which the code calls its *stream*.
  *
  * stream_request() proposes a batch at once, bypassing all queues and recalls, and the state machine decides whether it may be applied
- * (fsm_writeback.c). Any other request can name an operation of the log that must precede it. stream_holds() parks such a request until
- * that batch has been applied, and it is then dispatched again.
+ * (fsm_writeback.c). The exception is a batch that relies on a revoked lease (server_resend.c). Any other request can name an operation of
+ * the log that must precede it. stream_holds() parks such a request until that batch has been applied, and it is then dispatched again.
  *
  * A repeated batch is answered from the stored reply. The leader also advances its clock to the timestamps in a batch, and stream_patched()
  * adds to the reply what the client needs to keep caching the directories whose delegations it has returned.
  */
 #include "common/base/test_rules.h"
 #include "meta/server/server_internal.h"
+#include "meta/sharing/server_resend.h"
 
 #define BEHIND_MAX 4096u /* the most requests that wait for a batch; further ones are dropped and resent */
 #define BEHIND_NS (3 * NS_PER_S)
@@ -174,7 +175,8 @@ void stream_request(struct meta_server *s, const struct request *q)
     if (!op)
         return;
     clock_follows(s, q->msg);
-    mutation_start(op);
+    if (!resend_begin(op))
+        mutation_start(op);
 }
 
 /*

@@ -19,6 +19,7 @@
 #include "meta/snapshot/server_snapshot_int.h"
 
 #include <limits.h>
+#include <stdio.h>
 #include <sys/stat.h>
 
 #include "common/base/text.h"
@@ -113,15 +114,19 @@ static void hurry_unclean(struct meta_server *s, struct gate *g, uint64_t now)
 
 /* ---- a refusal ---- */
 
-static char *file_path_quoted(struct meta_server *s, uint64_t ino)
+char *path_quoted(struct meta_server *s, uint64_t ino, struct wire_str name)
 {
     char room[NAME_LEN_MAX], dir_path[PATH_MAX], *path, *quoted;
-    uint64_t dir;
-    struct wire_str name = fsm_file_name(s->fsm, ino, room, &dir);
+    uint64_t dir = ino;
 
-    if (!name.n || fsm_path_of(s->fsm, dir, dir_path, sizeof(dir_path)) < 0)
-        return tc_asprintf("the file with inode %llu", (unsigned long long)ino);
-    path = tc_asprintf("%s/%.*s", dir == INO_ROOT ? "" : dir_path, (int)name.n, name.p);
+    if (!name.n && !fsm_is_dir(s->fsm, ino)) {
+        name = fsm_file_name(s->fsm, ino, room, &dir);
+        if (!name.n)
+            return tc_asprintf("the file with inode %llu", (unsigned long long)ino);
+    }
+    if (fsm_path_of(s->fsm, dir, dir_path, sizeof(dir_path)) < 0)
+        (void)snprintf(dir_path, sizeof(dir_path), "(inode %llu)", (unsigned long long)dir);
+    path = name.n ? tc_asprintf("%s/%.*s", dir == INO_ROOT ? "" : dir_path, (int)name.n, name.p) : tc_asprintf("%s", dir_path);
     quoted = text_quote(path, strlen(path));
     free(path);
     return quoted;
@@ -141,7 +146,7 @@ static void refuse(struct meta_server *s, struct gate *g)
     }
     free(inos);
     if (attr.ino) {
-        char *path = file_path_quoted(s, attr.ino);
+        char *path = path_quoted(s, attr.ino, wire_str_of(""));
 
         LOG_WARN("meta", "a snapshot failed because a file is still being written or recovered", "file=%s", path);
         free(path);
@@ -173,7 +178,7 @@ void refusal_problem(struct meta_server *s, struct meta_status *d)
                      "and stop using the file for a moment";
     }
     dir = survey_path_quoted(s, l->refused.dir);
-    file = file_path_quoted(s, l->refused.file);
+    file = path_quoted(s, l->refused.file, wire_str_of(""));
     p = problem_add(d, PROBLEM_SNAPSHOT_FAILED, 0, "a snapshot of %s failed: %s %s", dir, file, why);
     p->cure = cure ? cure : p->cure;
     p->subject.name = survey_path(s, d, l->refused.dir);

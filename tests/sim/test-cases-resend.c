@@ -1,0 +1,415 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Scripted cases for a client that returns from an outage with unsent metadata operations (PROTOCOL 11.4, 11.9 and 11.14). The holder works
+ * in a directory that is delegated to it, and is cut off just before its script runs. The other client then runs a script of its own.
+ *
+ * A script is a list of shell-like commands, where "put NAME LETTER" fills a file with that letter and "save" also syncs it. The result is a
+ * listing, in which a name is followed by "@" after utimes, by the file's letter or a slash, and by its mode if that has changed.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "client/link/link_internal.h"
+#include "client/writeback/writeback.h"
+#include "common/env/takeover_memory.h"
+#include "meta/events/events.h"
+#include "sim/scene.h"
+
+enum { HOLDER, OTHER };
+enum trouble { NONE, FAILOVER, TAKEOVER, QUOTA, TROUBLES };
+
+#define SETUP "put a a; put b b; put c c; mkdir s; sync"
+#define UNCHANGED "a=a b=b c=c s/"
+#define MTIME (1000 * NS_PER_S)
+
+static struct run {
+    const char *script;
+    int status; /* of its first command that failed */
+    char listing[256];
+} run;
+
+/* Returns the directory of *@path, and leaves its last name there. */
+static uint64_t directory(struct actor *a, char **path)
+{
+    const struct scene *s = a->arg;
+    char *slash = strchr(*path, '/');
+
+    if (!slash)
+        return s->ino;
+    *slash = 0;
+    ck_assert_int_eq(a_lookup(a, s->ino, *path), 0);
+    *path = slash + 1;
+    return a->ino;
+}
+
+static int put(struct actor *a, uint64_t dir, const char *name, char letter, bool sync)
+{
+    uint8_t data[LEN];
+    struct tc_file *f;
+    int r = a_lookup(a, dir, name) == 0 ? 0 : a_make(a, dir, name, S_IFREG | 0644, true);
+
+    memset(data, letter, sizeof(data));
+    r = r ? r : a_open(a, a->ino, TC_OPEN_WRITE, &f);
+    if (r < 0)
+        return r;
+    r = a_write(a, f, data, LEN, 0, false);
+    r = r || !sync ? r : a_fsync(a, f);
+    tc_release(a->cl->tc, f);
+    return r;
+}
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(((const struct actor_entry *)a)->name, ((const struct actor_entry *)b)->name);
+}
+
+static void describe(struct actor *a, uint64_t dir, const char *name, FILE *out)
+{
+    struct tc_file *f;
+    uint32_t mode;
+
+    ck_assert_int_eq(a_lookup(a, dir, name), 0);
+    mode = a->mode;
+    (void)fprintf(out, "%s%s%s", ftell(out) ? " " : "", name, a->mtime == MTIME ? "@" : "");
+    if (S_ISREG(mode)) {
+        ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_READ, &f), 0);
+        ck_assert_int_eq(a_read(a, f, 0, LEN), 0);
+        (void)fprintf(out, "=%c", a->len == LEN ? a->data[LEN - 1] : '-');
+        tc_release(a->cl->tc, f);
+    }
+    (void)fputs(S_ISDIR(mode) ? "/" : "", out);
+    if ((mode & 0777) != (S_ISDIR(mode) ? 0755 : 0644))
+        (void)fprintf(out, ":%o", mode & 0777);
+}
+
+static int list(struct actor *a, uint64_t dir)
+{
+    FILE *out = fmemopen(memset(run.listing, 0, sizeof(run.listing)), sizeof(run.listing), "w");
+
+    ck_assert_int_eq(a_list(a, dir), 0);
+    if (a->n_entries)
+        qsort(a->entries, a->n_entries, sizeof(*a->entries), by_name);
+    for (unsigned k = 0; k < a->n_entries; k++)
+        describe(a, dir, a->entries[k].name, out);
+    return fclose(out);
+}
+
+static int command_on_inode(struct actor *a, const char *verb, uint64_t ino, char *arg)
+{
+    if (!strcmp(verb, "ls"))
+        return list(a, ino);
+    if (!strcmp(verb, "chmod"))
+        return a_chmod(a, ino, (uint32_t)strtoul(arg, NULL, 8));
+    if (!strcmp(verb, "utimes"))
+        return a_utimes(a, ino, MTIME);
+    ck_assert_str_eq(verb, "ln");
+    return a_link(a, ino, ((struct scene *)a->arg)->ino, arg);
+}
+
+static int command(struct actor *a, const char *verb, char *name, char *arg)
+{
+    const uint64_t dir = directory(a, &name);
+    int r;
+
+    if (!strcmp(verb, "sync"))
+        return a_sync(a);
+    if (!strcmp(verb, "put") || !strcmp(verb, "save"))
+        return put(a, dir, name, arg[0], verb[0] != 'p');
+    if (!strcmp(verb, "mkdir") || !strcmp(verb, "excl"))
+        return a_make(a, dir, name, verb[0] == 'm' ? S_IFDIR | 0755 : S_IFREG | 0644, true);
+    if (!strcmp(verb, "rm") || !strcmp(verb, "rmdir"))
+        return a_unlink(a, dir, name, verb[2] == 'd');
+    if (!strcmp(verb, "mv")) {
+        const uint64_t to = directory(a, &arg);
+
+        return a_rename(a, dir, name, to, arg, 0);
+    }
+    r = name[0] ? a_lookup(a, dir, name) : 0;
+    return r < 0 ? r : command_on_inode(a, verb, name[0] ? a->ino : dir, arg);
+}
+
+static void scripted(struct actor *a)
+{
+    struct scene *s = a->arg;
+    char *script = tc_asprintf("%s", run.script), *rest = script;
+
+    ck_assert(actor_ready(a));
+    if (!s->ino) {
+        ck_assert_int_eq(a_make(a, tc_client_root(a->cl->tc), "d", S_IFDIR | 0755, true), 0);
+        s->ino = a->ino;
+        actor_sleep(a, 100 * NS_PER_MS); /* It has inode numbers by then. */
+    }
+    for (const char *line; run.status == 0 && (line = strsep(&rest, ";"));) {
+        char verb[16] = "", name[16] = "", arg[16] = "";
+
+        if (sscanf(line, "%15s %15s %15s", verb, name, arg) > 0)
+            run.status = command(a, verb, name, arg);
+    }
+    free(script);
+    s->ended = true;
+}
+
+static void script_start(struct scene *s, unsigned client, const char *script)
+{
+    run = (struct run){.script = script};
+    s->ended = false;
+    actor_new(&s->c->clients[client], scripted, s);
+}
+
+static int script_run(struct scene *s, unsigned client, const char *script)
+{
+    script_start(s, client, script);
+    ck_assert_msg(scene_wait(s, &s->ended, 25000), "\"%s\" hangs", script);
+    return run.status;
+}
+
+static void listing_is(struct scene *s, const char *script, const char *expected)
+{
+    for (int client = OTHER; client >= HOLDER; client--) {
+        ck_assert_int_eq(script_run(s, (unsigned)client, script), 0);
+        ck_assert_str_eq(run.listing, expected);
+    }
+}
+
+static void take_over(struct scene *s)
+{
+    client_kill(&s->c->clients[HOLDER]);
+    client_boot(&s->c->clients[HOLDER]);
+}
+
+static void begin(struct scene *s, enum trouble trouble)
+{
+    struct client *holder;
+
+    s->behind = true;
+    ck_assert(scene_start(s, 2, NULL));
+    holder = &s->c->clients[HOLDER];
+    client_kill(holder);
+    ck_assert_int_eq(takeover_mem_open(-1, &holder->keep), 0);
+    client_boot(holder);
+    scene_run(s, 500);
+    if (trouble == QUOTA) {
+        cluster_say_quota(s->c, &(struct quota_req){.dir = INO_ROOT, .mask = QUOTA_BYTES, .bytes = UINT64_C(1) << 30});
+        scene_run(s, 3000);
+    }
+    ck_assert_int_eq(script_run(s, HOLDER, SETUP), 0);
+}
+
+static void cut_off(struct scene *s, const char *script)
+{
+    scene_cut(s, HOLDER, true, true, true);
+    ck_assert_int_eq(script_run(s, HOLDER, script), 0);
+}
+
+static void reconnect(struct scene *s)
+{
+    scene_cut(s, HOLDER, true, true, false);
+    scene_run(s, 5000);
+    ck_assert(writeback_idle(s->c->clients[HOLDER].tc));
+}
+
+static void find_loss(void *arg, const struct cluster_event *e)
+{
+    if (e->topic == EVENT_CLIENT && memmem(e->text.p, e->text.n, " lost ", 6))
+        (void)snprintf(arg, EVENT_TEXT_MAX + 1, "%.*s", (int)e->text.n, e->text.p);
+}
+
+/* @expected is the end of the newest event about a loss, or NULL if there must be none. */
+static void event_is(struct scene *s, const char *expected)
+{
+    char text[EVENT_TEXT_MAX + 1] = "";
+
+    fsm_events(meta_server_fsm(cluster_leader(s->c)->server), find_loss, text);
+    ck_assert_str_eq(text[0] ? strchr(strstr(text, " lost "), ':') + 2 : "", expected ? expected : "");
+}
+
+static const struct story {
+    const char *holder, *other, *result, *lost;
+} stories[] = {
+    /* Nobody contradicts these. */
+    {"mv a x; chmod b 600; rm c; ln b y; utimes s", "", "b=b:600 s@/ x=a y=b:600", NULL},
+    {"put n n; chmod n 600; utimes n; mv n m; mkdir t; put t/u u; mv t v", "", "a=a b=b c=c m@=n:600 s/ v/", NULL},
+    {"mv a s/a; mv b c; mkdir l; rmdir l", "ls s", "c=b s/", NULL},
+    {"chmod a 600; mv b x", "put n n; mv c z; sync", "a=a:600 n=n s/ x=b z=c", NULL},
+    /* The other client has held the lock too, although nothing is left of that. */
+    {"mkdir lock; chmod a 600", "mkdir lock; rmdir lock", "a=a:600 b=b c=c s/", "create of /d/lock"},
+    {"excl lock; mv a x", "excl lock; rm lock", "b=b c=c s/ x=a", "create of /d/lock"},
+    {"excl lock; rm lock", "excl lock", "a=a b=b c=c lock=- s/", "create of /d/lock, delete of /d/lock"},
+    /* A later change wins, and only the operations that it contradicts are lost. */
+    {"chmod a 600; chmod b 600; chmod c 600", "chmod b 640", "a=a:600 b=b:640 c=c:600 s/", "attribute change of /d/b"},
+    {"rm a; rm b", "save a z", "a=z c=c s/", "delete of /d/a"},
+    {"mv a x; mv b a; mv x y; mkdir t", "save x z", "a=a b=b c=c s/ t/ x=z", "rename of /d/a, rename of /d/b, rename of /d/x"},
+    {"put copy a; rm a; mv b c", "save copy z", "a=a b=b c=c copy=z s/", "create of /d/copy, delete of /d/a, rename of /d/b"},
+    {"put s/n n; rm s/n; chmod a 600", "chmod s 700", "a=a:600 b=b c=c s/:700", "create of /d/s/n, delete of /d/s/n"},
+    {"rmdir s", "excl s/n", UNCHANGED, "delete of /d/s"},
+};
+
+static void tell_story(const struct story *story, enum trouble trouble)
+{
+    struct scene s = {0};
+
+    begin(&s, trouble);
+    cut_off(&s, story->holder);
+    ck_assert_int_eq(script_run(&s, OTHER, "ls"), 0);
+    ck_assert_str_eq(run.listing, UNCHANGED);
+    ck_assert_int_eq(script_run(&s, OTHER, story->other), 0);
+    if (trouble == FAILOVER)
+        member_kill(cluster_leader(s.c));
+    if (trouble == TAKEOVER)
+        take_over(&s);
+    ck_assert_int_eq(script_run(&s, OTHER, "ls"), 0); /* It caches what is about to change. */
+    reconnect(&s);
+    if (trouble == TAKEOVER)
+        take_over(&s);
+    ck_assert_msg(script_run(&s, HOLDER, "sync") == (story->lost ? -TC_E_IO : 0), "%s: %d", story->holder, run.status);
+    listing_is(&s, "ls", story->result);
+    event_is(&s, story->lost);
+    cluster_free(s.c);
+}
+
+START_TEST(only_contradicted_operations_are_lost) /* Promise: disconnected-metadata */
+{
+    for (unsigned k = 0; k < ARRAY_SIZE(stories) * TROUBLES; k++)
+        tell_story(&stories[k / TROUBLES], (enum trouble)(k % TROUBLES));
+}
+END_TEST
+
+/* The next attribute change in the directory fails once, and so does the next fsync, whatever its file. */
+START_TEST(lost_chmod_is_reported) /* Promise: disconnected-metadata */
+{
+    enum { NO_TAKEOVER, BEFORE_LOSS, AFTER_LOSS };
+
+    for (int takeover = NO_TAKEOVER; takeover <= AFTER_LOSS; takeover++) {
+        struct scene s = {0};
+
+        begin(&s, NONE);
+        scene_run(&s, 2000); /* The write leases have ended. */
+        ck_assert_int_eq(script_run(&s, HOLDER, "ls"), 0);
+        cut_off(&s, "chmod a 600");
+        ck_assert_int_eq(script_run(&s, OTHER, "chmod a 640"), 0);
+        if (takeover == BEFORE_LOSS)
+            take_over(&s);
+        reconnect(&s);
+        if (takeover == AFTER_LOSS)
+            take_over(&s);
+        ck_assert_int_eq(script_run(&s, HOLDER, "chmod b 600"), -TC_E_IO);
+        ck_assert_int_eq(script_run(&s, HOLDER, "chmod b 600"), 0);
+        ck_assert_int_eq(script_run(&s, HOLDER, "save s/journal j"), -TC_E_IO);
+        ck_assert_int_eq(script_run(&s, HOLDER, "save s/journal j"), 0);
+        cluster_free(s.c);
+    }
+}
+END_TEST
+
+/* One commit verifies all the write leases after the outage, and follows the operation that is lost. */
+START_TEST(loss_leaves_other_leases_alone)
+{
+    struct scene s = {0};
+
+    begin(&s, NONE);
+    ck_assert_int_eq(script_run(&s, HOLDER, "save s/m m; save s/n n"), 0);
+    cut_off(&s, "mv a x");
+    ck_assert_int_eq(script_run(&s, OTHER, "excl x"), 0);
+    reconnect(&s);
+    ck_assert_int_eq(script_run(&s, HOLDER, "ls s"), 0);
+    ck_assert_str_eq(run.listing, "m=m n=n");
+}
+END_TEST
+
+/* A deletion that the client has sent to the leader must not be applied without the copy before it. */
+START_TEST(waiting_deletion_fails)
+{
+    struct scene s = {0};
+
+    begin(&s, NONE);
+    cut_off(&s, "put copy a");
+    ck_assert_int_eq(script_run(&s, OTHER, "excl copy"), 0);
+    s.holds[0] = (struct hold){MSG_STREAM, WIRE_REQUEST, NULL, UINT64_MAX, 1000};
+    scene_cut(&s, HOLDER, true, true, false);
+    script_start(&s, HOLDER, "rm a");
+    scene_run(&s, 2000);
+    s.holds[0].times = 0;
+    ck_assert(scene_wait(&s, &s.ended, 10000));
+    ck_assert_int_lt(run.status, 0);
+    listing_is(&s, "ls", "a=a b=b c=c copy=- s/");
+}
+END_TEST
+
+START_TEST(evicted_client_resends_nothing) /* Promise: disconnected-metadata */
+{
+    struct scene s = {0};
+
+    begin(&s, NONE);
+    cut_off(&s, "mv a x");
+    ck_assert_int_eq(script_run(&s, OTHER, "ls"), 0);
+    while (cluster_evict(s.c, s.c->clients[HOLDER].tc->link.session) == -TC_E_AGAIN)
+        scene_run(&s, 100);
+    reconnect(&s);
+    ck_assert_int_eq(script_run(&s, HOLDER, "sync"), -TC_E_IO);
+    listing_is(&s, "ls", UNCHANGED);
+}
+END_TEST
+
+START_TEST(next_session_reports_the_loss)
+{
+    struct scene s = {0};
+
+    begin(&s, NONE);
+    cut_off(&s, "mv a x");
+    session_ended(&s.c->clients[HOLDER].tc->link);
+    ck_assert_int_eq(script_run(&s, OTHER, "ls"), 0);
+    reconnect(&s);
+    event_is(&s, "rename of /d/a");
+    ck_assert_int_eq(script_run(&s, HOLDER, "sync"), -TC_E_IO);
+    listing_is(&s, "ls", UNCHANGED);
+}
+END_TEST
+
+/* The record of a directory holds thousands of changes. Beyond its limit, every operation there counts as contradicted. */
+START_TEST(busy_directory) /* Promise: disconnected-metadata */
+{
+    for (unsigned changes = 2000; changes <= 10000; changes += 8000) {
+        struct scene s = {0};
+        char *script = NULL;
+        size_t len;
+        FILE *out = open_memstream(&script, &len);
+
+        for (unsigned k = 0; k < changes; k++)
+            (void)fprintf(out, "mkdir %u;", k);
+        ck_assert_int_eq(fclose(out), 0);
+        begin(&s, NONE);
+        cut_off(&s, "mv a x");
+        ck_assert_int_eq(script_run(&s, OTHER, script), 0);
+        reconnect(&s);
+        ck_assert_int_eq(script_run(&s, HOLDER, "sync"), changes == 2000 ? 0 : -TC_E_IO);
+        ck_assert_int_eq(script_run(&s, OTHER, changes == 2000 ? "rm x" : "rm a"), 0);
+        free(script);
+        cluster_free(s.c);
+    }
+}
+END_TEST
+
+START_TEST(fsync_waits_for_earlier_operations) /* Promise: fsync-durable */
+{
+    struct scene s = {0};
+
+    begin(&s, NONE);
+    s.holds[0] = (struct hold){MSG_STREAM, WIRE_REQUEST, NULL, UINT64_MAX, 1000};
+    script_start(&s, HOLDER, "mv a s/a; save b j");
+    ck_assert(!scene_wait(&s, &s.ended, 1000));
+    s.holds[0].times = 0;
+    ck_assert(scene_wait(&s, &s.ended, 10000));
+    ck_assert_int_eq(run.status, 0);
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *const tests[] = {only_contradicted_operations_are_lost, lost_chmod_is_reported, loss_leaves_other_leases_alone,
+                                  waiting_deletion_fails, evicted_client_resends_nothing, next_session_reports_the_loss, busy_directory,
+                                  fsync_waits_for_earlier_operations};
+
+    return cases_run("resend", tests, ARRAY_SIZE(tests));
+}
