@@ -263,6 +263,23 @@ def unseen_append(c, far):
 
 
 @suite.case
+def unseen_truncate_after_refusal(c, far):
+    """Only a truncation that would delete another client's data has to be repeated."""
+    mine, theirs = c.mounted('other-namespace').path + '/quota/log', far.path + '/quota/log'
+    os.mkdir(far.path + '/quota')
+    c.tercet('quota', 'set', far.path + '/quota', '--bytes=1M')
+    with opened(mine, os.O_WRONLY | os.O_CREAT | os.O_APPEND) as fd:
+        os.write(fd, b'a' * 256 * PAGE)
+        assert fails_with(errno.EDQUOT, os.write, fd, b'a')
+        os.ftruncate(fd, 0)
+        write(theirs, 'b' * 256 * PAGE)
+        assert fails_with(errno.EDQUOT, os.write, fd, b'a')
+        assert fails_with(errno.EIO, os.ftruncate, fd, 0) and blocks(theirs) == 'b' * 256
+        os.ftruncate(fd, 0)
+    assert blocks(theirs) == ''
+
+
+@suite.case
 def unseen_ordinary_calls(c, far):
     """Nothing is refused unless it would destroy what another client has written beyond the kernel's size."""
     mine, theirs = c.mounted('other-namespace').path + '/ordinary', far.path + '/ordinary'
@@ -347,8 +364,8 @@ def old_kernel(c, far):
     assert blocks(far.path + '/old') == 'bababa'
 
 
-CASES = [exec_beside_changes, blocked_proc, unseen_undo, unseen_append, unseen_ordinary_calls, uring_truncate, programs_of_32_bits,
-         old_kernel, many_groups]
+CASES = [exec_beside_changes, blocked_proc, unseen_undo, unseen_append, unseen_truncate_after_refusal, unseen_ordinary_calls,
+         uring_truncate, programs_of_32_bits, old_kernel, many_groups]
 
 
 def main():
