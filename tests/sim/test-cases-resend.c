@@ -197,6 +197,13 @@ static void begin(struct scene *s, enum trouble trouble)
     ck_assert_int_eq(script_run(s, HOLDER, SETUP), 0);
 }
 
+static void begin_without_write_leases(struct scene *s)
+{
+    begin(s, NONE);
+    scene_run(s, 2000);
+    ck_assert_int_eq(script_run(s, HOLDER, "ls"), 0);
+}
+
 static void cut_off(struct scene *s, const char *script)
 {
     scene_cut(s, HOLDER, true, true, true);
@@ -284,9 +291,7 @@ START_TEST(lost_chmod_is_reported) /* Promise: disconnected-metadata */
     for (int takeover = NO_TAKEOVER; takeover <= AFTER_LOSS; takeover++) {
         struct scene s = {0};
 
-        begin(&s, NONE);
-        scene_run(&s, 2000); /* The write leases have ended. */
-        ck_assert_int_eq(script_run(&s, HOLDER, "ls"), 0);
+        begin_without_write_leases(&s);
         cut_off(&s, "chmod a 600");
         ck_assert_int_eq(script_run(&s, OTHER, "chmod a 640"), 0);
         if (takeover == BEFORE_LOSS)
@@ -300,6 +305,19 @@ START_TEST(lost_chmod_is_reported) /* Promise: disconnected-metadata */
         ck_assert_int_eq(script_run(&s, HOLDER, "save s/journal j"), 0);
         cluster_free(s.c);
     }
+}
+END_TEST
+
+/* The file has no lease of its own, and both its old and its new directory were delegated to the holder. */
+START_TEST(contradiction_follows_a_move)
+{
+    struct scene s = {0};
+
+    begin_without_write_leases(&s);
+    cut_off(&s, "chmod a 600");
+    ck_assert_int_eq(script_run(&s, OTHER, "chmod a 640; mv a s/a"), 0);
+    reconnect(&s);
+    listing_is(&s, "ls s", "a=a:640");
 }
 END_TEST
 
@@ -409,7 +427,7 @@ int main(void)
 {
     const TTest *const tests[] = {only_contradicted_operations_are_lost, lost_chmod_is_reported, loss_leaves_other_leases_alone,
                                   waiting_deletion_fails, evicted_client_resends_nothing, next_session_reports_the_loss, busy_directory,
-                                  fsync_waits_for_earlier_operations};
+                                  contradiction_follows_a_move, fsync_waits_for_earlier_operations};
 
     return cases_run("resend", tests, ARRAY_SIZE(tests));
 }

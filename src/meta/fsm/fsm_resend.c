@@ -137,8 +137,11 @@ void revoked_note_name(struct fsm *f, struct inode *dir, struct wire_str name, s
 {
     if (is_watched(f, dir, f->res->session))
         set_add(f, dir, hash_of_name(f, name));
-    if (in->nlink > 0) /* A new inode is in nobody's write-back log. */
-        revoked_note_inode(f, in, f->res->session);
+    if (in->nlink == 0) /* A new inode is in nobody's write-back log. */
+        return;
+    revoked_note_inode(f, in, f->res->session);
+    if (is_watched(f, dir, f->res->session)) /* An operation on the inode is judged by the directory in which it is by then. */
+        set_add(f, dir, hash_of_ino(in->ino));
 }
 
 /* ---- the verdict ---- */
