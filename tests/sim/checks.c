@@ -340,12 +340,12 @@ static bool newer(const struct answer *x, const struct answer *y, uint32_t b)
     return x->vepoch[b] != y->vepoch[b] ? x->vepoch[b] > y->vepoch[b] : x->vseq[b] > y->vseq[b];
 }
 
-/* Does the version count? Not past the end of the file, nor behind a horizon entry of a higher epoch. */
+/* Does the version count? Not past the end of the file, nor behind a horizon entry or a clone's base of a higher epoch. */
 static bool counts(struct checks *k, uint32_t b, uint64_t vepoch)
 {
     uint64_t off = (uint64_t)k->at_index * CHUNK_SIZE + (uint64_t)b * BLOCK_SIZE;
 
-    if (off >= k->attr.size)
+    if (off >= k->attr.size || (k->attr.bases.n && vepoch && vepoch < k->attr.bases.items[0].epoch))
         return false;
     for (uint32_t i = 0; i < k->attr.horizons.n; i++)
         if (off >= k->attr.horizons.items[i].size && vepoch < k->attr.horizons.items[i].epoch)
