@@ -7,6 +7,7 @@
  * Each file holds one number, which grows with every write and every owner. An owner is often disconnected in the middle of its work, and
  * continues it when it returns. The checks:
  * - While a client is the owner, its calls succeed and nothing but its own changes appears. In its own volume, that is always.
+ *   Other clients list the volumes meanwhile, which costs it nothing. Only the end of its session may cost it unsynced names.
  * - An owner finds every number that an earlier one has synced, even if that fsync returns later.
  * - A file that a client had open when it lost the volume stays unwritable when the volume returns.
  */
@@ -15,9 +16,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "client/inodes/inodes.h"
 #include "common/wire/owners.h"
-#include "sim/actor.h"
+#include "sim/check_sessions.h"
+#include "sim/excuses.h"
 #include "sim/nemesis.h"
 #include "sim/seed_runner.h"
 
@@ -34,6 +35,7 @@ struct tenure {
     struct actor *a;
     struct volume *v;
     uint64_t serial, kills, writes;
+    uint64_t begun;
     struct tc_file *files[FILES];
     uint64_t values[FILES]; /* 0 until the file is read or written */
     unsigned names;         /* a bit for each further name in the directory */
@@ -133,11 +135,26 @@ static int write_value(struct tenure *t, unsigned k, bool sync)
     return 0;
 }
 
+static bool expired_since(const struct client *cl, uint64_t time)
+{
+    return (cl->outage.causes & OUTAGE_EXPIRED) || cl->outage.severe_ended > time;
+}
+
+/* If operations were lost with the session, the directory's fsync must say so. */
+static int check_names(const struct tenure *t)
+{
+    unsigned names;
+    int r = list_names(t, &names);
+
+    if (r != 0 || names == t->names)
+        return r;
+    r = expired_since(t->a->cl, t->begun) ? a_fsync_dir(t->a, t->v->top) : 0;
+    return r ? r : MISMATCH;
+}
+
 static int step(struct tenure *t)
 {
     const unsigned what = draw(t->a, 20), k = draw(t->a, FILES);
-    unsigned names;
-    int r;
 
     if (t->v == w.volumes && draw(t->a, 40) == 0)
         cut(t->a->cl, true);
@@ -149,8 +166,7 @@ static int step(struct tenure *t)
         return toggle_name(t, draw(t->a, NAMES));
     if (what < 19)
         return a_fsync_dir(t->a, t->v->top);
-    r = list_names(t, &names);
-    return r == 0 && names != t->names ? MISMATCH : r;
+    return check_names(t);
 }
 
 static int work(struct tenure *t)
@@ -176,17 +192,23 @@ static void close_files(struct tenure *t, bool must_fail)
     }
 }
 
-/* An owner can still lose operations with its session, or when a reader needs a delegation while it is suspended (PROTOCOL 11.9). */
+/* An owner may be told of a loss after its session has ended. */
+static bool is_excused(const struct actor *a, int r)
+{
+    return r != MISMATCH && a->excused && expired_since(a->cl, 0);
+}
+
 static void finish(struct tenure *t, int r)
 {
     const struct owner_req release = {.op = OWNER_RELEASE, .ino = t->v->top, .serial = t->serial};
+    const bool excused = is_excused(t->a, r);
     const struct owner_res now = record(t);
 
     cluster_log(w.c, "client %u ends tenure %" PRIu64 " of %" PRIu64 ": %s", t->a->cl->index, t->serial, t->v->top, tc_error_name(r));
     w.losses += now.fenced;
     if (now.serial != t->serial)
         return;
-    if (r != 0 && t->a->cl->tc->stats.expiries == 0 && !t->a->cl->tc->link.lost_from)
+    if (r != 0 && !excused)
         cluster_fail(w.c, "client %u is the owner, and gets %s", t->a->cl->index, r == MISMATCH ? "wrong content" : tc_error_name(r));
     (void)a_leader_request(t->a, MSG_OWNER, &release);
 }
@@ -196,7 +218,7 @@ static void compete(struct actor *a)
     struct tenure last = {0};
 
     for (; !w.c->stopping && actor_ready(a); actor_sleep(a, draw(a, 300) * NS_PER_MS)) {
-        struct tenure t = {.a = a, .v = a->arg, .kills = a->cl->kills};
+        struct tenure t = {.a = a, .v = a->arg, .kills = a->cl->kills, .begun = sim_now(w.c->s)};
         const struct owner_res before = record(&t);
         struct owner_res now;
 
@@ -209,6 +231,17 @@ static void compete(struct actor *a)
             finish(&t, work(&t));
         w.tenures += now.mine && t.v == w.volumes;
         last = t;
+    }
+}
+
+/* A listing revokes the delegation of a disconnected owner. */
+static void look_around(struct actor *a)
+{
+    for (; !w.c->stopping && actor_ready(a); actor_sleep(a, draw(a, 6000) * NS_PER_MS)) {
+        const int r = a_list(a, w.volumes[draw(a, ARRAY_SIZE(w.volumes))].top);
+
+        if (r != 0 && !outcome_unknown(a, r, "listing"))
+            cluster_fail(w.c, "client %u cannot list a volume: %s", a->cl->index, tc_error_name(r));
     }
 }
 
@@ -254,7 +287,9 @@ static bool run(uint64_t seed, uint64_t seconds, bool verbose)
     if (cluster_start(c) && actor_new(&c->clients[0], prepare, NULL) && cluster_run(c, sim_now(c->s) + (60 * NS_PER_S), all_done)) {
         const uint64_t end = sim_now(c->s) + (seconds * NS_PER_S);
 
+        check_sessions(c, end + (CUT_MS * NS_PER_MS));
         for (unsigned i = 0; i < CLIENTS; i++) {
+            actor_new(&c->clients[i], look_around, NULL);
             actor_new(&c->clients[i], compete, &w.volumes[0]);
             actor_new(&c->clients[i], compete, &w.volumes[1 + i]);
         }
@@ -264,6 +299,9 @@ static bool run(uint64_t seed, uint64_t seconds, bool verbose)
         c->stopping = true;
         if (!cluster_run(c, end + (120 * NS_PER_S), all_done))
             cluster_fail(c, "an operation does not end");
+        for (unsigned i = 0; i < CLIENTS; i++)
+            cut(&c->clients[i], false);
+        (void)check_sessions_settle(c);
     }
     if (!w.syncs || (!opt.faults && !w.losses))
         cluster_fail(c, "too little was done to show anything");
