@@ -103,6 +103,7 @@ uint32_t life_of_nobody(struct cluster *c)
 void client_died(struct client *cl, const char *why)
 {
     cl->deaths++;
+    cl->died = sim_now(cl->c->s);
     cl->c->lives[cl->life].lost = true;
     cl->outage = (struct outage){0};
     cluster_log(cl->c, "client %u life %u ended: %s", cl->index, cl->life, why);

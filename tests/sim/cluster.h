@@ -104,8 +104,10 @@ struct client {
         uint64_t at_least_until;
         uint64_t ended;              /* the end of the last one; 0: this process has had none; UINT64_MAX: it goes on */
         uint64_t severe_ended;       /* the same for the last one that is over, and was more than a revocation */
-        uint64_t synced, synced_all; /* when the first fsync and the first syncfs after it have returned */
+        uint64_t synced;             /* when the first fsync after it has returned */
+        unsigned failed_syncfs;      /* the number of calls of syncfs that have failed since */
     } outage;
+    uint64_t died;        /* the true time of its last death */
     uint64_t sync_errors; /* the number of failed calls of fsync and syncfs */
     uint64_t kills;
     uint64_t deaths; /* kills that ended what it had not synced */

@@ -83,8 +83,18 @@ void outage_end(struct client *cl)
         o->severe_ended = o->ended;
     o->causes = 0;
     o->synced = UINT64_MAX;
+    o->failed_syncfs = 0;
     cluster_log(cl->c, "client %u life %u: the outage is over", cl->index, cl->life);
     client_new_life(cl);
+}
+
+bool outage_of_another(const struct client *cl, uint64_t since)
+{
+    for (const struct client *other = cl->c->clients; other < cl->c->clients + cl->c->opt.n_client; other++) {
+        if (other != cl && (other->outage.ended > since || other->died > since))
+            return true;
+    }
+    return false;
 }
 
 void excuses_call_begins(struct actor *a)
@@ -125,6 +135,15 @@ static bool inode_may_report(const struct actor *a, const struct ledger *l)
     return a->c->opt.behind && (names || (l->altered & me)) && may_report(a, l, o->ended); /* PROTOCOL 11.9 */
 }
 
+static unsigned files_at_risk(const struct actor *a)
+{
+    unsigned n = 0;
+
+    for (const struct ledger *l = a->c->ledger; l; l = l->hh.next)
+        n += inode_may_report(a, l);
+    return n;
+}
+
 static bool is_excused(const struct actor *a)
 {
     const struct outage *o = &a->cl->outage;
@@ -135,8 +154,8 @@ static bool is_excused(const struct actor *a)
         return false;
     if ((o->causes & ~(unsigned)OUTAGE_REVOKED) || s->since <= o->severe_ended) /* Its requests and locks have ended with the session. */
         return true;
-    if (syncs && !s->inos[0]) /* syncfs covers every file. */
-        return a->since <= o->ended || a->since <= o->synced_all || o->synced_all < o->ended;
+    if (syncs && !s->inos[0] && (a->since <= o->ended || o->failed_syncfs < files_at_risk(a))) /* syncfs reports for any file. */
+        return true;
     if (syncs && a->c->opt.behind && (o->causes || a->since <= o->synced)) /* PROTOCOL 11.14 */
         return true;
     return (s->inos[0] && inode_may_report(a, ledger_of(a->c, s->inos[0]))) ||
@@ -163,7 +182,7 @@ void excuses_call_ended(struct actor *a, int status)
     a->cl->sync_errors += syncs && status < 0;
     if (syncs && a->since > o->ended) {
         o->synced = MIN(o->synced, now);
-        o->synced_all = !s->inos[0] && o->synced_all < o->ended ? now : o->synced_all;
+        o->failed_syncfs += !s->inos[0] && status < 0;
     }
     for (size_t k = 0; k < ARRAY_SIZE(s->inos) && reports_loss(status) && !o->causes; k++) {
         uint64_t *reported = &ledger_of(a->c, s->inos[k])->reported[a->cl->index];

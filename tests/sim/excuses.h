@@ -24,6 +24,9 @@ enum outage_cause {
 void outage_begin(struct client *cl, enum outage_cause cause, uint64_t ns);
 void outage_end(struct client *cl);
 
+/* Whether a client other than @cl has had an outage since the true time @since. Its revocation can then cost @cl an operation (11.9). */
+bool outage_of_another(const struct client *cl, uint64_t since);
+
 /* actor.c reports each call that has a subject when it begins, and every call when it has ended. */
 void excuses_call_begins(struct actor *a);
 void excuses_call_ended(struct actor *a, int status);

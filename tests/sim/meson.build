@@ -144,6 +144,8 @@ test('sim behind', sim_exe, args: ['--swarm', '--behind', '--runs=8', '--time=4'
 test('sim scans', sim_exe, args: ['--work=scans', '--behind', '--faults=all', '--runs=4', '--time=12'] + fewer, suite: 'sim', timeout: 300)
 test('sim walks', sim_exe, suite: 'sim', timeout: 300,
   args: ['--behind', '--outlive', '--work=walks', '--runs=3', '--time=14', '--faults=kill-client,kill-meta,net,pause'] + fewer)
+test('sim outages', sim_exe, suite: 'sim', timeout: 300,
+  args: ['--behind', '--work=outages', '--runs=8', '--time=6', '--faults=cut'] + fewer_varied)
 test('sim quota', sim_exe, args: ['--swarm', '--behind', '--quota', '--runs=4', '--time=4'] + fewer, suite: 'sim', timeout: 300)
 test('sim clones', sim_exe, args: ['--swarm', '--clones', '--snapshots', '--runs=4', '--time=4'] + fewer, suite: 'sim', timeout: 300)
 test('sim evictions', sim_exe, suite: 'sim', timeout: 300,

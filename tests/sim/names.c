@@ -13,7 +13,8 @@
  *
  * They are also possible again when the client has an outage (excuses.h), and the missing operations are then *unsent*. Each world applies
  * them in their order at any time, and must have done so when the outage is over (PROTOCOL 11.9). It may skip one only if the client has
- * died or lost its session, or if another client has changed the tree.
+ * died or lost its session, if another client has changed the tree or has had an outage too, or from the first deletion or rename on, which
+ * the loss of a name in any other tree takes with it.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -68,6 +69,7 @@ struct names {
     unsigned n_recent;
     uint32_t recent_life; /* of the client that did them */
     uint64_t sync_errors; /* of that client before the first */
+    uint64_t recent_since; /* true time of the first */
     struct op unsent[2 * RECENT_MAX];
     unsigned n_unsent;
     uint32_t unsent_life;
@@ -269,10 +271,13 @@ static void unsent_step(struct names *n, struct world w)
 {
     const struct life *l = &n->c->lives[n->unsent_life];
     const struct op *op = &n->unsent[__builtin_ctz(w.unsent)];
+    bool deletes = false;
 
     w.unsent &= w.unsent - 1;
-    n->contested = n->contested || has_ghosts(n);
-    if (n->contested || l->lost || (l->outage & (OUTAGE_EXPIRED | OUTAGE_EVICTED)))
+    n->contested = n->contested || has_ghosts(n) || outage_of_another(&n->c->clients[l->client], n->recent_since);
+    for (const struct op *before = n->unsent; before <= op; before++)
+        deletes = deletes || before->verb == UNLINK || before->verb == RENAME;
+    if (n->contested || deletes || l->lost || (l->outage & (OUTAGE_EXPIRED | OUTAGE_EVICTED)))
         world_add(n, &w);
     (void)apply(&w.s, op);
     world_add(n, &w);
@@ -503,8 +508,10 @@ static void recent_sync(struct actor *a, struct names *n)
 /* @op was answered, perhaps before it is durable. @worlds: before it. Takes them. */
 static void recent_add(struct actor *a, struct names *n, const struct op *op, struct world *worlds, unsigned n_worlds)
 {
-    if (!n->n_recent)
+    if (!n->n_recent) {
         n->sync_errors = a->cl->sync_errors;
+        n->recent_since = sim_now(a->c->s);
+    }
     n->recent[n->n_recent].worlds = worlds;
     n->recent[n->n_recent].op = *op;
     n->recent[n->n_recent++].n = n_worlds;

@@ -31,12 +31,20 @@ static void cut_begin(struct nemesis *n, struct client *asking)
 
     k->client = asking ? asking : &n->c->clients[sim_below(&k->rng, n->c->opt.n_client)];
     k->client->cut_off = true;
+    k->asked = asking;
     k->stores = sim_below(&k->rng, 2);
     k->from = way != 0;
     k->to = way != 1;
-    k->until = sim_now(n->c->s) + (asking ? 2000 + sim_below(&k->rng, 1500) : ttl / 2 + sim_below(&k->rng, 2 * ttl)) * NS_PER_MS;
+    k->until = sim_now(n->c->s) + (asking ? 2200 + sim_below(&k->rng, 1500) : ttl / 2 + sim_below(&k->rng, 2 * ttl)) * NS_PER_MS;
     cluster_log(n->c, "client %u is cut off from %s, %s", k->client->index, k->stores ? "all" : "the members",
                 way == 0 ? "hears nothing" : way == 1 ? "is not heard" : "both ways");
+}
+
+static void cut_end(struct nemesis *n)
+{
+    cut_set(n, false);
+    cluster_log(n->c, "client %u is cut off no more", n->cut.client->index);
+    TAKE(n->cut.client)->cut_off = false;
 }
 
 static struct client *asking_client(struct cluster *c)
@@ -54,6 +62,8 @@ void cut_tick(struct nemesis *n)
 
     if (!(n->c->opt.faults & FAULT_CUT) || !n->c->opt.n_client)
         return;
+    if (k->client && !k->asked && asking_client(n->c))
+        cut_end(n);
     if (!k->client) {
         if (!n->until || (!asking_client(n->c) && sim_below(&k->rng, n->c->opt.cut)))
             return;
@@ -63,7 +73,5 @@ void cut_tick(struct nemesis *n)
         cut_set(n, true); /* again and again: partitions heal all ways */
         return;
     }
-    cut_set(n, false);
-    cluster_log(n->c, "client %u is cut off no more", k->client->index);
-    TAKE(k->client)->cut_off = false;
+    cut_end(n);
 }

@@ -39,6 +39,7 @@ struct nodes { /* nemesis_move.c: one store is taken out, and comes again as ano
 struct cut { /* nemesis_cut.c */
     struct sim_rng rng;
     struct client *client; /* that is cut off, or NULL */
+    bool asked;            /* by a workload; any other cut gives way to such a one */
     bool stores, from, to; /* from these, too; what it sends, what it is sent */
     uint64_t until;
 };

@@ -291,10 +291,12 @@ static bool run_one(void)
         c->stopping = true;
         if (!cluster_run(c, end + opt.settle_ns, workload_ended) && !c->failed)
             workload_say_who_waits(c, "after the faults");
+        if (outages && !c->failed)
+            outages_check_events(c, outages);
         for (unsigned i = 0, files = workload_files(w, inos); i < files; i++)
             checks_add_file(k, inos[i], 2);
-        if (check_sessions_settle(c) && await_redundancy(c) && keyring_verify(c) && workload_verify(w) && (!opt.n_store || checks_replicas(k)) && check_redundancy(c, w) &&
-            (opt.faults & FAULT_ERASE)) {
+        if (check_sessions_settle(c) && await_redundancy(c) && keyring_verify(c) && workload_verify(w) &&
+            (!opt.n_store || checks_replicas(k)) && check_redundancy(c, w) && (opt.faults & FAULT_ERASE)) {
             if (opt.n_store > opt.w && sim_below(sim_rng(c->s), 2))
                 lose_store_disk(c, w);
             else if (members_in(c) > 2)

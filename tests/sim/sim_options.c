@@ -108,7 +108,7 @@ static void swarm_client(struct cluster_options *o)
     o->faults |= work & WORK_OUTAGES ? FAULT_CUT : 0;
     o->behind |= sim_below(&rng, 8) > 0 && (work & (WORK_WALKS | WORK_OUTAGES)); /* These two are about asynchronous metadata. */
     o->relaxed |= sim_below(&rng, 4) > 0 && work; /* This pays for the additional work. */
-    o->work |= work & ~(uint32_t)WORK_OUTAGES;
+    o->work |= work;
 }
 
 /*

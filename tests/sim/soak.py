@@ -35,6 +35,7 @@ MODES = [Mode(name, seeds, command.split()) for name, seeds, command in (
     ('outlive', 2, f'sim --time=6 --behind --outlive {CLIENT_FAULTS}'),
     ('scans', 2, 'sim --time=12 --behind --work=scans'),
     ('walks', 2, f'sim --time=14 --behind --outlive --work=walks {CLIENT_FAULTS}'),
+    ('outages', 2, f'sim --time=8 --behind --outlive --work=outages {CLIENT_FAULTS},cut'),
     ('distant', 2, 'sim --time=10 --distant --relay --faults=net,partition,pause,kill-store,kill-client'),
     ('host', 2, 'sim --time=12 --snapshots --clones --faults=host,kill-meta'),
     ('evictions', 2, 'sim --time=8 --faults=evict,kill-meta,kill-store'),

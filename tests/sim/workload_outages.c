@@ -3,20 +3,22 @@
  * The simulator's workload for clients that are cut off with unsent metadata operations (PROTOCOL 11.9 and 11.14).
  *
  * In each round, an *owner* makes two directories with synced files, and asks the nemesis to cut it off. It then changes each file in one
- * way, and may sync an unrelated file. A *visitor* on another client looks at the files meanwhile, and sometimes changes a directory. When
+ * way, and may sync an unrelated file. A *visitor* on another client looks at the files meanwhile, and sometimes changes something. When
  * the owner's log is empty again, it makes one more call in each directory, and looks at the result. The checks are:
  *
  * - A change that was synced, or that the visitor has seen, is never missing afterwards.
- * - A change is lost only with the owner's process or session, or if the visitor has changed a directory that it depends on.
+ * - A change is lost only with the owner's process or session, or if the visitor has changed the same name or inode.
  * - A surviving owner is told of a lost operation in its directory, and by an fsync. It is not told of a loss that cannot have happened.
  * - Buffered data survives the loss of other operations, and a name that the visitor has taken stays the visitor's.
  */
 #include "sim/workload_outages.h"
 
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "client/writeback/writeback.h"
+#include "meta/events/events.h"
 #include "sim/nemesis.h"
 #include "sim/workload.h"
 
@@ -33,17 +35,19 @@ struct item {
     uint64_t ino;
     struct handle h; /* of a WRITE, while h.f is set */
     bool begun, acknowledged, durable;
-    bool taken; /* The visitor has made a symbolic link under the new name, and synced it. */
+    bool contradicted; /* The visitor may have changed its inode, or taken its new name. */
+    bool taken;        /* The visitor has made a symbolic link under the new name, and synced it. */
 };
 
 struct round {
     struct client *owner;
     uint32_t life; /* in which the changes began */
-    uint64_t deaths, sync_errors;
-    uint64_t dirs[DIRS], spares[DIRS], journal;
+    uint64_t begun, deaths, sync_errors;
+    uint64_t dirs[DIRS], journal;
     struct item items[ITEMS];
     bool open, visited; /* to a visitor */
-    bool contested[DIRS], told[DIRS];
+    bool told[DIRS];
+    bool lost; /* A surviving owner has lost a metadata operation. */
 };
 
 struct outages {
@@ -75,14 +79,28 @@ static unsigned causes(const struct round *r)
     return all;
 }
 
-/* Whether the operations in @dir may be lost although the owner survives. A move makes each directory depend on the other. */
+static bool adds_name(const struct item *it)
+{
+    return it->change == RENAME || it->change == MOVE || it->change == CREATE;
+}
+
+/* Whether the operation may be lost although the owner survives. A lost name takes later deletions with it, also in other workloads. */
+static bool may_lose(const struct round *r, const struct item *it)
+{
+    bool contradicted = it->contradicted || outage_of_another(r->owner, r->begun);
+
+    for (const struct item *other = r->items; other < r->items + ITEMS && it->change == UNLINK; other++)
+        contradicted = contradicted || (adds_name(other) && other->contradicted) || r->owner->c->opt.work != WORK_OUTAGES;
+    return (causes(r) & OUTAGE_EXPIRED) || ((causes(r) & OUTAGE_REVOKED) && contradicted);
+}
+
 static bool dir_may_lose(const struct round *r, unsigned dir)
 {
-    bool contested = r->contested[dir];
+    bool any = causes(r) & OUTAGE_EXPIRED;
 
     for (const struct item *it = r->items; it < r->items + ITEMS; it++)
-        contested = contested || (it->change == MOVE && it->begun && r->contested[!dir]);
-    return (causes(r) & OUTAGE_EXPIRED) || ((causes(r) & OUTAGE_REVOKED) && contested);
+        any = any || ((it->dir == dir || it->new_dir == dir) && it->begun && may_lose(r, it));
+    return any;
 }
 
 /* ---- looking at a file ---- */
@@ -146,25 +164,24 @@ static bool is_missing(struct actor *a, const struct round *r, struct item *it)
 /* ---- the visitor ---- */
 
 /* It takes the name that the owner has used, as a lock file would, or changes the same inode, or something else in the directory. */
-static void contradict(struct actor *a, struct round *r, struct item *it)
+static void contradict(struct actor *a, const struct round *r, struct item *it)
 {
-    const bool names = it->change == RENAME || it->change == MOVE || it->change == CREATE;
     const uint64_t sync_errors = a->cl->sync_errors;
     int status;
 
-    r->contested[it->new_dir] = true;
+    it->contradicted = it->change == CHMOD || adds_name(it);
     if (it->change == CHMOD)
         status = a_utimes(a, it->ino, NS_PER_S);
     else
         status = a_symlink(a, r->dirs[it->new_dir], it->new_name, "visitor");
     if (status != -TC_E_EXIST && succeeded(a, status) && succeeded(a, a_fsync_dir(a, r->dirs[it->new_dir])))
-        it->taken = names && a->cl->sync_errors == sync_errors;
+        it->taken = adds_name(it) && a->cl->sync_errors == sync_errors;
 }
 
 static void visit(struct actor *a, struct round *r)
 {
     const uint64_t first = sim_below(&a->rng, ITEMS), n = 1 + sim_below(&a->rng, ITEMS);
-    bool contradicts = sim_below(&a->rng, 2);
+    const bool contradicts = sim_below(&a->rng, 3) > 0;
 
     r->visited = true;
     if (sim_below(&a->rng, 2))
@@ -172,10 +189,8 @@ static void visit(struct actor *a, struct round *r)
     for (uint64_t k = first; k < first + n && !a->c->failed; k++) {
         struct item *it = &r->items[k % ITEMS];
 
-        if (is_missing(a, r, it) && contradicts && r->open) {
+        if (is_missing(a, r, it) && contradicts && r->open && sim_below(&a->rng, 2))
             contradict(a, r, it);
-            contradicts = false;
-        }
     }
 }
 
@@ -223,20 +238,18 @@ static bool prepare(struct actor *a, struct round *r, unsigned number)
 {
     const uint32_t life = a->cl->life;
     char name[16];
-    uint64_t top;
+    uint64_t top, spare;
     bool ok;
 
     (void)snprintf(name, sizeof name, "outage%u", number);
     ok = make(a, INO_ROOT, name, S_IFDIR | 0755, &top) && make(a, top, "journal", S_IFREG | MODE_OLD, &r->journal);
     for (unsigned d = 0; d < DIRS && ok; d++)
-        ok = make(a, top, d ? "b" : "a", S_IFDIR | 0755, &r->dirs[d]) && make(a, r->dirs[d], "spare", S_IFREG | MODE_OLD, &r->spares[d]);
+        ok = make(a, top, d ? "b" : "a", S_IFDIR | 0755, &r->dirs[d]) && make(a, r->dirs[d], "spare", S_IFREG | MODE_OLD, &spare);
     for (unsigned k = 0; k < ITEMS && ok && a->cl->life == life; k++) {
         struct item *it = &r->items[k];
 
-        *it = (struct item){.change = sim_below(&a->rng, CHANGES), .dir = k / FILES, .name = {'f', (char)('0' + k)},
+        *it = (struct item){.change = (enum change)sim_below(&a->rng, CHANGES), .dir = k / FILES, .name = {'f', (char)('0' + k)},
                             .new_name = {'n', (char)('0' + k)}};
-        if (it->change == MOVE && number % 2)
-            it->change = CHMOD;
         it->new_dir = it->change == MOVE ? !it->dir : it->dir;
         ok = it->change == CREATE ||
              (make(a, r->dirs[it->dir], it->name, S_IFREG | MODE_OLD, &it->ino) && succeeded(a, sync_file(a, it->ino, &old_data)));
@@ -310,8 +323,8 @@ static bool probe(struct actor *a, struct round *r, unsigned dir)
         status = a_fsync_dir(a, r->dirs[dir]);
     else if (how == 1)
         status = a_make(a, r->dirs[dir], "probe", S_IFREG | MODE_OLD, false);
-    else
-        status = a_chmod(a, r->spares[dir], MODE_NEW);
+    else if ((status = a_lookup(a, r->dirs[dir], "spare")) == 0)
+        status = a_chmod(a, a->ino, MODE_NEW);
     (void)dir_call_succeeded(a, r, dir, dir, status);
     return status != ACTOR_KILLED && status != -TC_E_NOSPC;
 }
@@ -321,8 +334,9 @@ static void judge(struct actor *a, struct round *r, struct item *it)
     const bool taken = it->taken;
 
     if (is_missing(a, r, it) && survives(r)) {
-        if (it->change == WRITE ? !(causes(r) & OUTAGE_DISCARDS) : !dir_may_lose(r, it->dir))
+        if (it->change == WRITE ? !(causes(r) & OUTAGE_DISCARDS) : !may_lose(r, it))
             item_fails(a, r, it, "was lost, although nobody has contradicted it");
+        r->lost = r->lost || it->change != WRITE;
         if (it->change != WRITE && !r->told[it->dir])
             item_fails(a, r, it, "was lost, and the next call in its directory has succeeded");
         if (it->change != WRITE && r->owner->sync_errors == r->sync_errors)
@@ -349,6 +363,7 @@ static void play(struct actor *a, struct round *r)
     const bool syncs = sim_below(&a->rng, 3) == 0;
 
     r->life = a->cl->life;
+    r->begun = sim_now(a->c->s);
     r->deaths = a->cl->deaths;
     r->sync_errors = a->cl->sync_errors;
     if (a->c->opt.faults & FAULT_CUT) {
@@ -405,4 +420,26 @@ struct outages *outages_start(struct cluster *c)
         actor_new(cl, visitor_main, o);
     }
     return o;
+}
+
+static void find_loss(void *arg, const struct cluster_event *e)
+{
+    static const char text[] = "acknowledged metadata operation";
+    bool *found = arg;
+
+    *found = *found || (e->topic == EVENT_CLIENT && memmem(e->text.p, e->text.n, text, sizeof text - 1));
+}
+
+void outages_check_events(struct cluster *c, const struct outages *o)
+{
+    bool lost = false, found = false;
+
+    for (const struct round *r = o->rounds; r < o->rounds + o->n; r++)
+        lost = lost || r->lost;
+    if (!lost || c->opt.faults != FAULT_CUT)
+        return;
+    cluster_run_until(c, sim_now(c->s) + (10 * NS_PER_S));
+    fsm_events(meta_server_fsm(cluster_leader(c)->server), find_loss, &found);
+    if (!found)
+        cluster_fail(c, "outages: no event records the lost operations");
 }
