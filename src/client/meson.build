@@ -17,6 +17,7 @@ client_sources = files(
   'inodes/horizon.c',
   'inodes/inodes.c',
   'inodes/kernel_dentry.c',
+  'inodes/kernel_owner.c',
   'inodes/kernel_size.c',
   'inodes/known.c',
   'inodes/lease.c',

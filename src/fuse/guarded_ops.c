@@ -95,7 +95,7 @@ static void attempt(struct fop *op)
     g->send(op, g->unguarded ? NULL : &g->guard);
 }
 
-static void begin(struct fop *op, const struct guarded *arguments)
+static void prepare(struct fop *op, const struct guarded *arguments)
 {
     struct guarded *g = op->state = tc_malloc(sizeof(*g));
     struct caller caller = caller_of(op->req);
@@ -107,7 +107,6 @@ static void begin(struct fop *op, const struct guarded *arguments)
     g->told[0] = told_get(op->m->told_owners, op->ino);
     for (unsigned i = 0; i < g->n_names; i++)
         g->told[i] = told_get(op->m->told_names, name_key(g->dirs[i], g->names[i]));
-    attempt(op);
 }
 
 static void finish(struct fop *op, int status, const struct tc_entry *e)
@@ -118,6 +117,14 @@ static void finish(struct fop *op, int status, const struct tc_entry *e)
         g->entry_done(op, status, e);
     else
         g->status_done(op, status);
+}
+
+static void begin(void *arg, int status)
+{
+    if (status < 0)
+        finish(arg, status, NULL);
+    else
+        attempt(arg);
 }
 
 /* ---- unlink and rename ---- */
@@ -211,8 +218,9 @@ static void send_unlink(struct fop *op, const struct guard *guard)
 
 void guarded_unlink(struct fop *op, const char *name, bool is_dir)
 {
-    begin(op, &(struct guarded){.send = send_unlink, .status_done = reply_status, .is_dir = is_dir,
-                                .n_names = 1, .dirs = {op->ino}, .names = {name}});
+    prepare(op, &(struct guarded){.send = send_unlink, .status_done = reply_status, .is_dir = is_dir,
+                                  .n_names = 1, .dirs = {op->ino}, .names = {name}});
+    attempt(op);
 }
 
 static void send_rename(struct fop *op, const struct guard *guard)
@@ -225,8 +233,9 @@ static void send_rename(struct fop *op, const struct guard *guard)
 
 void guarded_rename(struct fop *op, const char *name, uint64_t new_dir, const char *new_name, uint32_t flags)
 {
-    begin(op, &(struct guarded){.send = send_rename, .status_done = reply_status, .flags = flags,
-                                .n_names = 2, .dirs = {op->ino, new_dir}, .names = {name, new_name}});
+    prepare(op, &(struct guarded){.send = send_rename, .status_done = reply_status, .flags = flags,
+                                  .n_names = 2, .dirs = {op->ino, new_dir}, .names = {name, new_name}});
+    attempt(op);
 }
 
 /* ---- setattr and ACLs ---- */
@@ -256,6 +265,20 @@ static int check_setgid(const struct fop *op, const struct attr *a)
     return 0;
 }
 
+/* Only the owner may set one time to the present, but whoever may write to the inode may set both. */
+static bool is_touch(const struct setattr_req *set)
+{
+    return (set->mask & (SET_ATIME_NOW | SET_MTIME_NOW)) && !(set->mask & SET_SIZE);
+}
+
+static void touch_checked(struct fop *op, int status, enum search writable)
+{
+    struct guarded *g = op->state;
+
+    g->unguarded = true;
+    begin(op, status == 0 && writable == SEARCH_DENIED ? -TC_E_ACCES : status);
+}
+
 static void owner_loaded(void *arg, int status, const struct tc_entry *e)
 {
     struct fop *op = arg;
@@ -265,6 +288,10 @@ static void owner_loaded(void *arg, int status, const struct tc_entry *e)
         status = -TC_E_NOSPC;
     if (status == 0)
         status = check_owner(op, &e->attr);
+    if (e && status < 0 && g->set.mask == (SET_ATIME_NOW | SET_MTIME_NOW)) {
+        access_check(op, &e->attr, W_OK, touch_checked);
+        return;
+    }
     if (status == 0 && (g->set.mode & S_ISGID))
         status = check_setgid(op, &e->attr);
     if (status < 0) {
@@ -293,14 +320,40 @@ static void send_setattr(struct fop *op, const struct guard *guard)
 {
     struct guarded *g = op->state;
 
-    g->set.has_guard = guard && setattr_needs_owner(&g->set);
+    g->set.has_guard = guard && (setattr_needs_owner(&g->set) || is_touch(&g->set));
     g->set.guard = g->guard;
     op->call = tc_file_setattr(op->m->client, op->file, &g->set, inode_attempted, op);
 }
 
+/* Without CAP_CHOWN, a caller may name a group to which it does not belong only if the inode has that group already. */
+static void group_loaded(void *arg, int status, const struct tc_entry *e)
+{
+    struct fop *op = arg;
+    struct guarded *g = op->state;
+
+    if (status == 0 && caller_capable(op->req, &e->attr, CAP_CHOWN) == SEARCH_DENIED) {
+        status = e->attr.gid == g->set.gid ? 0 : -TC_E_PERM;
+        g->set.uid = g->set.mask & SET_UID ? g->set.uid : e->attr.uid; /* It stays a chown, but cannot undo a concurrent one. */
+        g->set.mask = (g->set.mask & ~(uint32_t)SET_GID) | SET_UID;
+    }
+    begin(op, status);
+}
+
+static void setattr_begin(void *arg, int status)
+{
+    struct fop *op = arg;
+    const struct guarded *g = op->state;
+
+    if (status == 0 && !g->unguarded && (g->set.mask & SET_GID) && g->set.gid != g->guard.gid && caller_outside_group(op->req, g->set.gid))
+        op->call = tc_getattr(op->m->client, op->ino, group_loaded, op);
+    else
+        begin(op, status);
+}
+
 void guarded_setattr(struct fop *op, const struct setattr_req *set, tc_entry_fn *done)
 {
-    begin(op, &(struct guarded){.send = send_setattr, .entry_done = done, .set = *set});
+    prepare(op, &(struct guarded){.send = send_setattr, .entry_done = done, .set = *set});
+    setattr_begin(op, 0);
 }
 
 static void acl_attempted(void *arg, int status)
@@ -317,6 +370,7 @@ static void send_acl(struct fop *op, const struct guard *guard)
 
 void guarded_acl(struct fop *op, const char *name, const void *value, size_t size, uint32_t flags, tc_status_fn *done)
 {
-    begin(op, &(struct guarded){.send = send_acl, .status_done = done, .request = buf_ref(op->m->request), .value = value, .size = size,
-                                .names = {name}, .flags = flags});
+    prepare(op, &(struct guarded){.send = send_acl, .status_done = done, .request = buf_ref(op->m->request), .value = value, .size = size,
+                                  .names = {name}, .flags = flags});
+    attempt(op);
 }

@@ -11,6 +11,8 @@
 #include "fuse/mount_record.h"
 #include "fuse/proc.h"
 
+#define FUSE_HANDLE_TYPE 0x81 /* FILEID_INO64_GEN in the kernel */
+
 static bool find_entry(const struct tc_mount *m, bool or_bind, struct mountinfo *out)
 {
     FILE *f = fopen("/proc/self/mountinfo", "re");
@@ -84,7 +86,31 @@ static bool is_our_inode(const struct tc_mount *m, int fd, uint64_t ino)
     if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &st) < 0)
         return false;
     (void)snprintf(dev, sizeof(dev), "%u:%u", st.stx_dev_major, st.stx_dev_minor);
-    return st.stx_ino == ino && strcmp(dev, m->dev) == 0;
+    return (st.stx_ino <= FUSE_ROOT_ID ? m->root : st.stx_ino) == ino && strcmp(dev, m->dev) == 0;
+}
+
+int location_open_handle(const struct tc_mount *m, uint64_t ino)
+{
+    uint64_t node = nodeid_of(m, ino);
+    const uint32_t words[] = {(uint32_t)(node >> 32), (uint32_t)node, ino != m->root}; /* The last is the generation. */
+    struct mountinfo info;
+    struct file_handle *handle;
+    int root = find_entry(m, true, &info) ? open_in(info.dir, ".") : -1, dir = -1, fd;
+
+    if (root >= 0 && is_our_inode(m, root, m->root))
+        dir = openat(root, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (root >= 0)
+        (void)close(root);
+    if (dir < 0)
+        return -1;
+    handle = tc_malloc(sizeof(*handle) + sizeof(words));
+    handle->handle_bytes = sizeof(words);
+    handle->handle_type = FUSE_HANDLE_TYPE;
+    memcpy(handle->f_handle, words, sizeof(words));
+    fd = open_by_handle_at(dir, handle, O_PATH | O_CLOEXEC);
+    free(handle);
+    (void)close(dir);
+    return fd;
 }
 
 int location_open_through(const struct tc_mount *m, int tid, uint64_t ino)

@@ -18,5 +18,7 @@ void location_unmount(struct tc_mount *m);
 /* The following return an O_PATH descriptor or -1. They may send requests to this mount, so they must not run on the event loop. */
 
 int location_open_name(const struct tc_mount *m, const char *name); /* in the root directory */
+/* Opens an inode that the kernel has cached by its file handle, which needs CAP_DAC_READ_SEARCH. No dentry is added or moved. */
+int location_open_handle(const struct tc_mount *m, uint64_t ino);
 /* Opens @ino through a descriptor that the thread @tid has for it, which works even if no path leads to the mount. */
 int location_open_through(const struct tc_mount *m, int tid, uint64_t ino);

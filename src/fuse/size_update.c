@@ -12,6 +12,7 @@
  * *probe*: a worker thread that opens a special name in the root of this very mount and calls statx() on it.
  * size_lookup() resolves that name to the file, and size_getattr() replies with the size. The name is longer than NAME_MAX, so it collides
  * with no real one, and it is valid only for that thread. If no path leads to the mount, the probe borrows a caller's descriptor.
+ * A directory, of which only the permissions matter, is opened by its handle instead, because a second name would move its dentry.
  *
  * The probe whose reply changes the size then blocks in the kernel until it can lock the pages at and beyond that size, which a READ that
  * waits for this update may hold. Two probes therefore run at once, and the one that does not block reads the kernel's size back. If the
@@ -52,7 +53,7 @@ struct update {
     tc_size_fn *updated; /* NULL once it has succeeded, or cannot succeed */
     void (*done)(void *arg, bool timed_out);
     void *arg;
-    bool only_grows;
+    bool only_grows, is_dir;
     unsigned probes;
     struct env_timer timeout, retry;
     struct update *prev, *next;
@@ -71,6 +72,7 @@ struct size_probe {
     struct statx st;
     char name[PROBE_NAME_LEN + 1];
     uint64_t ino;
+    bool is_dir;
     int users[USERS_MAX]; /* threads that wait for a request on this file, and so probably have it open */
     unsigned n_users;
     struct size_probe *prev, *next;
@@ -96,7 +98,7 @@ static void probe_run(struct env_job *j)
     int fd;
 
     atomic_store(&p->tid, gettid());
-    fd = location_open_name(p->m, p->name);
+    fd = p->is_dir ? location_open_handle(p->m, p->ino) : location_open_name(p->m, p->name);
     maybe_mapped = fd < 0 && p->m->idmap; /* A caller's mount may show other owners, which cannot be compared. */
     for (unsigned n = 0; fd < 0 && n < p->n_users; n++)
         fd = location_open_through(p->m, p->users[n], p->ino);
@@ -207,6 +209,7 @@ static void probes_start(struct update *u)
         p->update = u;
         p->keep_below = truncation_is_late(u->m, u->ino) ? u->size : 0;
         p->ino = u->ino;
+        p->is_dir = u->is_dir;
         find_users(p);
         (void)snprintf(p->name, sizeof(p->name), "%0*lu", PROBE_NAME_LEN, (unsigned long)++u->m->probes_started);
         p->job.run = probe_run;
@@ -243,15 +246,16 @@ void size_update(void *arg, uint64_t ino, enum tc_size_change change, tc_size_fn
                  void *done_arg)
 {
     struct update *u = tc_calloc(1, sizeof(*u));
-    struct attr now;
+    struct attr now = {0};
 
     *u = (struct update){.m = arg, .ino = ino, .updated = updated, .done = done, .arg = done_arg};
     u->size = tc_attr_known(u->m->client, ino, &now) ? now.size : 0;
+    u->is_dir = S_ISDIR(now.mode);
     u->retry.fn = update_retry;
     u->timeout.fn = update_timeout;
     DL_APPEND(u->m->updates, u);
     u->only_grows = change == TC_SIZE_GROWS;
-    if (change != TC_SIZE_SHRINKS && u->size > 0 && !truncation_is_late(u->m, ino))
+    if (change != TC_SIZE_SHRINKS && !u->is_dir && u->size > 0 && !truncation_is_late(u->m, ino))
         size_raise(u->m, ino, u->size, update_raised, u);
     else
         update_raised(u, false);
@@ -319,7 +323,7 @@ bool size_getattr(fuse_req_t req, uint64_t ino)
     }
     if (!p || p->update->ino != ino)
         return false;
-    if (!p->truncation)
+    if (!p->truncation && !p->is_dir)
         p->truncation = truncation_begin(p->m, ino, attr.size, tid);
     mount_attr(p->m, &attr, &st);
     fuse_reply_attr(req, &st, 0.0);

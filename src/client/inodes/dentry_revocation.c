@@ -18,6 +18,8 @@
  */
 #include "client/inodes/dentry_revocation.h"
 
+#include "client/inodes/kernel_owner.h"
+
 #define GIVEN_MAX 16384u /* about 2 MiB; only a fast listing gives out more names within one timeout */
 #define QUIET_NS (5 * NS_PER_S)
 
@@ -105,13 +107,15 @@ uint64_t outside_give_name(struct tc_client *c, struct inode *d, struct wire_str
 {
     uint64_t known, until;
 
-    if (d->recall.list || d->phase != RECALL_IDLE || env_now(c->env) < d->dentries.quiet_until)
+    if (d->recall.list || d->phase != RECALL_IDLE || env_now(c->env) < d->dentries.quiet_until || kernel_owner_unsettled(c, ino))
         return 0;
     if (listed ? !lease_s_ok(c, d) : !dir_find(c, d, name.p, &known) || known != ino)
         return 0;
     until = outside_give(c, &d->dentries.given_until);
-    if (until)
+    if (until) {
         given_note(d, name, ino, until);
+        kernel_owner_named(d, ino, until);
+    }
     return until;
 }
 
@@ -119,8 +123,10 @@ struct outside_dentry outside_renamed(struct inode *from, const char *name, stru
 {
     struct outside_dentry e = given_dentry(from, name);
 
-    if (e.until)
+    if (e.until) {
         given_note(to, wire_str_of(new_name), 0, e.until); /* Which inode it has depends on the outcome. */
+        kernel_owner_named(to, e.ino, e.until);
+    }
     return e;
 }
 

@@ -55,6 +55,10 @@ struct inode_kernel {
     uint32_t mode, uid, gid; /* The mode is 0 if these are not certain. */
     bool truncated_here;     /* under this lease, so the kernel has that size, or is about to */
     bool size_lags;          /* Its size is too small, and cannot be raised until the READs in flight are answered. */
+
+    /* kernel_owner.c */
+    bool owner_changing;               /* A change was announced, and no attributes have been seen under a lease since. */
+    uint64_t dentry_dir, dentry_until; /* the directory of the name that was last given, and its timeout */
 };
 
 /* size_poll.c: an open file that another client extends. */

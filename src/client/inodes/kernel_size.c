@@ -376,6 +376,17 @@ bool kernel_size_wait_attr(struct tc_call *call, unsigned *tries)
     return waits;
 }
 
+bool kernel_permissions_wait(struct tc_call *call, unsigned *tries)
+{
+    struct inode *i = call->ino;
+
+    if (!call->c->cfg.update_size)
+        return false;
+    if (!kernel_size_admits(call->c, i) && lease_need_s(call, i))
+        return true;
+    return (!permissions_current(i) || update_pending(i)) && update_await(call, tries);
+}
+
 static void follow_tick(struct tc_call *call)
 {
     struct follow_call *f = container_of(call, struct follow_call, call);

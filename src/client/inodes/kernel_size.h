@@ -55,6 +55,8 @@ void kernel_size_unfollow(struct tc_client *c, struct tc_file *f);
 bool kernel_size_wait(struct tc_call *call, uint64_t size, uint64_t off, uint64_t len, unsigned *tries);
 /* The same for a call that is about to send attributes. It holds the lease. */
 bool kernel_size_wait_attr(struct tc_call *call, unsigned *tries);
+/* The same for a call that needs the kernel to have the current mode, owner and group. It also waits for the lease. */
+bool kernel_permissions_wait(struct tc_call *call, unsigned *tries);
 /*
  * Returns true if reads of @i may proceed despite a recall, because an update is running. The kernel then waits for locked pages, so the
  * reads that fill them must not be held back.

@@ -18,6 +18,7 @@
  * the first walk has not reached is in the state that it had before the client learned of the change, and the link refuses the use of its
  * lease. For the second, an early visit is the same as a list that spends longer on the network.
  */
+#include "client/inodes/kernel_owner.h"
 #include "client/writeback/writeback.h"
 
 #include "common/base/work.h"
@@ -117,6 +118,8 @@ void lease_drop_old_s(struct tc_client *c, struct inode *i)
         lease_purge_outside(c, i);
     }
     i->asserted = false;
+    if (!i->x && !i->own)
+        kernel_owner_refresh(c, i);
     if (!(i->held & LEASE_S)) {
         if (!i->x && i->own != OWN_HELD && outside_attr(c, i))
             c->purges += outside_drop(c, i, false, lease_purged, c);

@@ -901,7 +901,8 @@ enum recall_kind {
     F(u64, recall, 5, true) /* counter, grows per (session, inode) */                          \
     F(str, name, 6, false)  /* ENTRY */                                                        \
     F(boolean, orphan, 7, false) /* ATTR: the inode has lost its last name; is it still needed? */ \
-    F(u32, turn_us, 8, false) /* A busy holder may keep the lease until this long after its grant (PROTOCOL 3.11). */
+    F(u32, turn_us, 8, false) /* A busy holder may keep the lease until this long after its grant (PROTOCOL 3.11). */ \
+    F(boolean, owner, 9, false) /* ATTR: the owner or group is about to change (PROTOCOL 8.2). */
 WIRE_DECLARE(recall_item, RECALL_ITEM)
 
 #define RECALL_MSG(F, S, L)                                                                    \

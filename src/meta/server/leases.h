@@ -100,6 +100,7 @@ struct lease_recall {
     uint64_t gterm, gcount; /* the grant it names */
     bool of_x;              /* ends when the state machine says that X has ended (ASK: was committed) */
     bool orphan;            /* ATTR: the inode has no name any more */
+    bool owner;             /* ATTR: its owner or group is about to change */
     bool reclaim;           /* of lease_reclaim(): it ends only the grant that it names */
     char *name;             /* ENTRY; owned */
     uint32_t name_len;
@@ -255,6 +256,12 @@ void lease_recall_x(struct leases *l, struct lease_op *op, uint64_t ino, struct 
 void lease_ask_orphan(struct leases *l, struct lease_ref *r, uint64_t now);
 /* The same question, at once. The reference ends unless the inode is open there. @op (may be NULL) waits for the answer. */
 void lease_ask_open(struct leases *l, struct lease_op *op, struct lease_ref *r, uint64_t now);
+/*
+ * Tells a session that the owner or group of @ino is about to change (PROTOCOL 8.2). The grant is its write lease if @of_x is set, and
+ * otherwise its reference. @op, which may be NULL, waits for the acknowledgement.
+ */
+void lease_tell_owner(struct leases *l, struct lease_op *op, uint64_t ino, struct lease_session *s, bool of_x, uint64_t gterm,
+                      uint64_t gcount, uint64_t now);
 /* Skips the wait before the first lease_ask_orphan(). Returns false if that was called already. */
 bool lease_hurry_orphan(struct lease_ref *r, uint64_t now);
 /* Wait for the recovery of @ino (lease_recovered). True: it is the first, so recovery has to be begun. */

@@ -468,6 +468,7 @@ static void recalls_send(struct meta_server *s, struct meta_session *x, uint64_t
             .kind = c->kind,
             .recall = c->number,
             .orphan = c->orphan,
+            .owner = c->owner,
             .turn_us = lease_turn_us(s->lead->leases, c),
             .name = {c->name, c->name_len},
         };
