@@ -233,6 +233,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t si
     op->append = (fi->flags & O_APPEND) && !fi->writepage;
     op->direct = !fi->writepage && (tc_file_flags(op->file) & TC_OPEN_APPEND);
     op->paged = !(raw & FUSE_WRITE_LOCKOWNER); /* as in op_read() */
+    op->writeback = fi->writepage;
     /* The kernel has it synced afterwards, but not where its cache is passed by. One write may ask for it: RWF_DSYNC. */
     op->sync = file_direct(op->file) && !fi->writepage && (fi->flags & (O_DSYNC | O_SYNC)) &&
                !(tc_file_flags(op->file) & TC_OPEN_SYNC);

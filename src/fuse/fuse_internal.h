@@ -193,6 +193,7 @@ struct fop {
     struct fop *prev, *next;
     struct fop *io_prev, *io_next; /* among the reads and writes, or GETATTRs, of its inode */
     bool paged;                    /* READ, WRITE: they may be locked under it */
+    bool writeback;                /* WRITE: of a mapping's dirty pages, so it is answered without waiting for anything */
     bool restored;                 /* READ: a previous daemon may have answered it, so its pages may be up to date */
     bool held;                     /* READ: until the WRITEs over its pages are answered ... */
     void (*go)(struct fop *op);    /* ... and then this */
@@ -233,6 +234,12 @@ static inline struct tc_cred cred_of(fuse_req_t req)
 
     return (struct tc_cred){.uid = ctx->uid, .gid = ctx->gid, .umask = ctx->umask};
 }
+/* Whether an invalidation must work around the pages of this READ or WRITE, because its answer may wait for that invalidation. */
+static inline bool may_block_pages(const struct fop *op)
+{
+    return op->paged && !op->writeback;
+}
+
 /* Data passes the kernel's page cache by. */
 static inline bool file_direct(const struct tc_file *f)
 {

@@ -10,6 +10,7 @@
  *  - under a WRITE in flight all pages may be up to date, or one may be locked and is not. So its range is a piece
  *    of its own, which is given up when its thread is seen to sleep. So is that of a READ which a
  *    previous daemon may have answered;
+ *  - the writeback of a mapping is simply waited for, because nothing delays its answer;
  *  - a request that arrives meanwhile supersedes each piece it overlaps: the piece's thread may hang on it
  *    until it is answered, and new pieces do the rest of the range around it;
  *  - the range of a READ that was answered meanwhile is done once more before the end, as its pages may
@@ -320,7 +321,7 @@ static void split(struct inval *v, struct range r, enum fop_kind kind)
     {
         struct range held = pages_of(op);
 
-        if (!op->paged || (op->restored ? FOP_WRITE : op->kind) != kind || held.end <= r.start || held.start >= r.end)
+        if (!may_block_pages(op) || (op->restored ? FOP_WRITE : op->kind) != kind || held.end <= r.start || held.start >= r.end)
             continue;
         if (held.start > r.start)
             split(v, (struct range){r.start, held.start}, kind);
@@ -405,7 +406,7 @@ void io_begin(struct fop *op)
 
     DL_APPEND2(io->ops, op, io_prev, io_next);
     read_order_began(io, op);
-    if (!op->paged)
+    if (!may_block_pages(op))
         return;
     DL_FOREACH(io->invals, v)
     {
@@ -471,7 +472,7 @@ void io_end(struct fop *op)
     DL_DELETE2(io->ops, op, io_prev, io_next);
     DL_FOREACH(io->invals, v)
     {
-        if (op->paged)
+        if (may_block_pages(op))
             ranges_add(&v->again, pages_of(op));
     }
     io->busy = true;

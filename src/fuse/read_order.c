@@ -113,7 +113,7 @@ void read_order_began(struct fuse_inode_io *io, struct fop *op)
 
     if (op->kind != FOP_WRITE)
         return;
-    op->refilled = op->paged && was_refilled(io, pages_around(op->zeroed, op->off + op->len - op->zeroed));
+    op->refilled = may_block_pages(op) && was_refilled(io, pages_around(op->zeroed, op->off + op->len - op->zeroed));
     DL_FOREACH2(io->ops, r, io_next)
     {
         if (r->kind == FOP_READ && overlap(pages_of(r), pages_of(op)))

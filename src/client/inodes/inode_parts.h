@@ -12,6 +12,7 @@ struct inode_recall {
     struct env_timer drain_timer;
     unsigned purge_pass, purge_pending;
     uint64_t purge_read_gen;
+    uint64_t purge_since; /* for the time limits of a purge of dirty pages; 0 if none is running */
     uint64_t ask_seq, ask_size, ask_mtime, ask_recall; /* a request to commit the size and times, which leaves the write lease */
     uint32_t end_action;                               /* the enum commit_action in progress */
     bool downgrade;                                    /* A read lease will remain. */
@@ -19,6 +20,8 @@ struct inode_recall {
     bool evicting;                                     /* That release is for evict.c, and ends the whole lease. */
     bool yields;                                       /* That release is for a client that is about to write, and does the same. */
     bool overdue;                                      /* Writers have delayed it for too long, and must not wait under the lease. */
+    unsigned truncations;                              /* in progress; the kernel blocks writeback during them */
+    bool paused;                                       /* The recall waits until they have ended. */
     bool stepping;                                     /* inside recall_progress() */
 };
 

@@ -709,6 +709,9 @@ void lease_ack(struct tc_client *c, const struct recall *rc, uint32_t keep);
 void recall_progress(struct tc_client *c, struct inode *i); /* something a recall may wait for has happened */
 void recalls_drop(struct tc_client *c, struct inode *i); /* acknowledge all: nothing is held any more */
 void recalls_fini(struct tc_client *c, struct inode *i); /* The client is being freed, so nothing is acknowledged. */
+/* Call these around a truncation of @i, which can block the invalidation that a recall waits for (PROTOCOL 8.3). */
+void recall_truncation_began(struct tc_client *c, struct inode *i);
+void recall_truncation_ended(struct tc_client *c, struct inode *i);
 void recall_purge_now(struct tc_client *c, struct inode *i);
 void recall_commit_done(struct tc_client *c, struct inode *i);
 void recalls_of_own(struct tc_client *c, struct inode *d); /* D is S by now */

@@ -9,7 +9,7 @@
  *   IDLE ─► DRAIN ─► PURGE ─► BLOCK ─► PURGE2 ─► COMMIT ─► IDLE, all acknowledged
  *             ▲        │ ▲       (S: no COMMIT; DOWNGRADE: DRAIN ─► COMMIT)
  *             └────────┘ └── pages were read meanwhile, at most RECALL_PASSES times
- *              written meanwhile (mappings)
+ *              written meanwhile (mappings), within the same limit
  *
  * recall_progress() is called whenever something that a phase may wait for has happened: a reader or writer
  * left, a flight landed, an invalidation is done, a commit was answered.
@@ -123,6 +123,8 @@ static void recall_simple(struct tc_client *c, struct recall *rc)
 }
 
 #define TRUNCATE_WAIT_NS (200 * NS_PER_MS)
+#define PURGE_BUSY_NS (100 * NS_PER_MS)    /* Then reads and writes are held back, so that the purge can finish. */
+#define PURGE_BLOCKED_NS (500 * NS_PER_MS) /* A purge that is only slow should rarely be taken for one that is blocked. */
 #define USERS_WAIT_NS (10 * NS_PER_S) /* for writers and then for readers; the leader expires the session after 30 s */
 
 /* ---- the machine ---------------------------------------------------------------------------------------------------- */
@@ -139,15 +141,16 @@ static void purge_done(void *arg)
     inode_unpin(c, i);
 }
 
-/* True if it has to be waited for. Whoever caches outside leaves out what is locked under requests that we hold back;
+/* Whoever caches outside leaves out what is locked under requests that we hold back;
  * only it knows which those are (an append's place is not, where the page cache is passed by). */
-static bool purge_start(struct tc_client *c, struct inode *i)
+static void purge_start(struct tc_client *c, struct inode *i)
 {
     bool pages = i->kernel_pages || i->outside.told, attr = outside_attr_or_acl(c, i) || (i->acls_told && i->recall.evicting);
     /* The lookup count may be too low: a late FORGET also subtracts the references from before an eviction or a takeover. */
     bool known = i->lookups > 0 || i->opens > 0 || i->attr.nlink > 0;
 
     i->recall.purge_read_gen = i->read_gen;
+    i->recall.purge_since = 0;
     i->outside.told = false;
     i->acls_told = i->acls_told && !i->recall.evicting;
     if (outside_expire_names(i, purge_done, i)) {
@@ -161,7 +164,6 @@ static bool purge_start(struct tc_client *c, struct inode *i)
         for (unsigned k = 0; k < n; k++)
             inode_pin(i);
     }
-    return i->recall.purge_pending > 0;
 }
 
 static bool has_dirty(const struct inode *i)
@@ -314,6 +316,65 @@ static bool truncate_passed(struct tc_client *c, struct inode *i)
     return false;
 }
 
+/* Whether the purge of a file that may have dirty pages has lasted for @limit since this was first asked. */
+static bool purge_is_overdue(struct tc_client *c, struct inode *i, uint64_t limit)
+{
+    struct inode_recall *r = &i->recall;
+
+    if (!outside_may_be_dirty(i))
+        return false;
+    r->purge_since = r->purge_since ? r->purge_since : env_now(c->env);
+    if (env_now(c->env) >= r->purge_since + limit)
+        return true;
+    drain_again(c, i, r->purge_since + limit);
+    return false;
+}
+
+/*
+ * Returns true if the recall must wait for its last purge. The kernel does not write dirty pages back while it waits for a truncation,
+ * which in turn waits for this recall (PROTOCOL 8.3). With the write lease, the truncation then goes first. Without it, the truncation is
+ * queued at the leader behind the recall, which therefore continues without its purge.
+ */
+static bool last_purge_waits(struct tc_client *c, struct inode *i)
+{
+    if (i->recall.purge_pending == 0)
+        return false;
+    if (i->recall.truncations == 0 || !purge_is_overdue(c, i, PURGE_BLOCKED_NS))
+        return true;
+    if (!i->x)
+        return false;
+    i->recall.paused = true;
+    lease_set_phase(i, RECALL_IDLE);
+    waitq_wake(&i->wq);
+    waitq_wake(&i->io_wq);
+    return true;
+}
+
+void recall_truncation_began(struct tc_client *c, struct inode *i)
+{
+    i->recall.truncations++;
+    if (i->recall.purge_pending)
+        recall_progress(c, i);
+}
+
+void recall_truncation_ended(struct tc_client *c, struct inode *i)
+{
+    if (--i->recall.truncations > 0)
+        return;
+    i->recall.purge_since = 0;
+    if (!i->recall.paused)
+        return;
+    i->recall.paused = false;
+    /* Page faults are held back at once. Otherwise the next truncation could find dirty pages again, and so on forever. */
+    if (i->phase == RECALL_IDLE && i->x && !i->x->truncating && machine_wanted(i, &i->recall.downgrade) && !i->recall.downgrade) {
+        lease_set_phase(i, RECALL_DRAIN);
+        lease_set_phase(i, RECALL_PURGE);
+        lease_set_phase(i, RECALL_BLOCK);
+        i->recall.purge_read_gen = i->read_gen - 1;
+    }
+    recall_progress(c, i);
+}
+
 /* One step; true: try the next. */
 static bool machine_step(struct tc_client *c, struct inode *i)
 {
@@ -321,7 +382,7 @@ static bool machine_step(struct tc_client *c, struct inode *i)
 
     switch (i->phase) {
     case RECALL_IDLE:
-        if (!machine_wanted(i, &i->recall.downgrade))
+        if ((i->recall.paused && i->x) || !machine_wanted(i, &i->recall.downgrade))
             return false;
         lease_set_phase(i, RECALL_DRAIN);
         i->recall.purge_pass = 0;
@@ -351,17 +412,23 @@ static bool machine_step(struct tc_client *c, struct inode *i)
         }
         lease_set_phase(i, RECALL_PURGE);
         i->recall.purge_pass++;
-        return !purge_start(c, i);
+        purge_start(c, i);
+        return true;
     case RECALL_PURGE:
-        if (i->recall.purge_pending > 0)
+        if (i->recall.purge_pending > 0 && !purge_is_overdue(c, i, PURGE_BUSY_NS))
             return false;
-        if (i->x && (has_dirty(i) || i->writers > 0)) {
-            lease_set_phase(i, RECALL_DRAIN);
+        if (i->recall.purge_pending > 0 || (i->x && (has_dirty(i) || i->writers > 0))) {
+            /* A busy mapping dirties its pages again and again, until its page faults are held back. */
+            bool gives_up = i->recall.purge_pending > 0 || i->recall.purge_pass >= RECALL_PASSES;
+
+            i->recall.purge_read_gen = i->read_gen - 1;
+            lease_set_phase(i, gives_up ? RECALL_BLOCK : RECALL_DRAIN);
             return true;
         }
         if (i->recall.purge_read_gen != i->read_gen && i->recall.purge_pass < RECALL_PASSES && i->kernel_pages) {
             i->recall.purge_pass++;
-            return !purge_start(c, i);
+            purge_start(c, i);
+            return true;
         }
         lease_set_phase(i, RECALL_BLOCK);
         return true;
@@ -369,17 +436,18 @@ static bool machine_step(struct tc_client *c, struct inode *i)
         if (!users_have_left(c, i, i->readers + i->writers))
             return false;
         lease_set_phase(i, RECALL_PURGE2);
+        i->recall.purge_since = 0;
         if (i->recall.purge_read_gen != i->read_gen)
-            return !purge_start(c, i);
+            purge_start(c, i);
         return true;
     case RECALL_PURGE2:
-        if (i->recall.purge_pending > 0)
+        if (last_purge_waits(c, i))
             return false;
         if (i->x && has_dirty(i)) { /* written back from a mapping */
             (void)flush_all(c, i);
             return false;
         }
-        i->kernel_pages = false;
+        i->kernel_pages = i->recall.purge_pending > 0;
         if (i->x) {
             if (i->commit_inflight || i->commit_queued)
                 return false;

@@ -306,6 +306,8 @@ static void setattr_answer(struct tc_call *call, int status)
     entry_answer(call, incomplete ? -TC_E_IO : status);
     if (call->file) /* This follows the reply, because a daemon that takes over must decide an unanswered request the same way. */
         series_set_error(call->file, 0);
+    if (s->set.mask & SET_SIZE)
+        recall_truncation_ended(call->c, call->ino);
 }
 
 static void setattr_fini(struct tc_call *call)
@@ -326,6 +328,8 @@ static struct tc_call *setattr_start(struct tc_call *call, const struct setattr_
     s->set = *set;
     s->to_open = to_open;
     call_pin(call, inode_get(call->c, set->ino));
+    if (set->mask & SET_SIZE)
+        recall_truncation_began(call->c, call->ino);
     return call_start(call);
 }
 

@@ -90,6 +90,44 @@ def sendfile_follows(near, far):
         assert os.pread(copy.fileno(), offset + 1, 0) == b'x' * offset
 
 
+def store_and_extend(path, stop, writes):
+    """Leaves the number of its last round in each of 64 pages, and one more byte in the file for each round."""
+    fd, rounds = os.open(path, os.O_RDWR), 0
+    with mmap.mmap(fd, 64 * mmap.PAGESIZE) as mapping:
+        while not stop.is_set():
+            rounds += 1
+            if writes:  # This mount then has the write lease, and otherwise usually only a read lease.
+                os.pwrite(fd, b'x', 1)
+            mapping[::mmap.PAGESIZE] = bytes([rounds % 256]) * 64
+            os.ftruncate(fd, len(mapping) + rounds)
+        mapping.flush()
+
+
+@suite.case
+def truncate_with_dirty_pages(near, far):
+    """The kernel blocks writeback during a truncation, which may be waiting for a recall that needs that writeback."""
+    context = multiprocessing.get_context('fork')
+    for writes in (False, True):
+        name, stop = '/mapped-%s' % writes, context.Event()
+        with open(far.path + name, 'wb') as file:
+            file.truncate(64 * mmap.PAGESIZE)
+        storer = context.Process(target=store_and_extend, args=(near.path + name, stop, writes))
+        storer.start()
+        try:
+            for _ in range(max(CHANGES // 15, 1)):
+                size = os.stat(far.path + name).st_size
+                wait_until('another round', lambda: os.stat(far.path + name).st_size > size)
+                os.chmod(far.path + name, 0o644)
+        finally:
+            stop.set()
+            storer.join()
+        assert storer.exitcode == 0
+        assert not near.said('session expired'), 'a recall was never acknowledged'
+        with open(far.path + name, 'rb') as file:
+            data = file.read()
+        assert data[:64 * mmap.PAGESIZE:mmap.PAGESIZE] == bytes([len(data) % 256]) * 64, 'stores were lost'
+
+
 def main():
     need_fuse()
     with Cluster() as c:
@@ -100,6 +138,7 @@ def main():
             race(near, near, change)
             race(near, far, change, kills=3)
         sendfile_follows(near, far)
+        truncate_with_dirty_pages(near, far)
 
 
 if __name__ == '__main__':
