@@ -70,6 +70,8 @@ struct tc_client_config {
      * is cached outside. ino's data in [off, off+len) (len 0: none; UINT64_MAX: to the end) and its attributes. */
     void (*invalidate_inode)(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg),
                              void *done_arg);
+    /* Makes the kernel write back its dirty pages in such a range, in one pass that may wait for reads and writes. NULL: it has none. */
+    void (*write_back_pages)(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg), void *done_arg);
     /* The entry @name of @parent, if the kernel was ever given it. */
     void (*invalidate_entry)(void *arg, uint64_t parent, const char *name, void (*done)(void *done_arg),
                              void *done_arg);

@@ -48,6 +48,7 @@ client_sources = files(
   'ops/lookup.c',
   'ops/lookup_confined.c',
   'ops/benchmark.c',
+  'ops/mapped_stores.c',
   'ops/namespace.c',
   'ops/owner.c',
   'ops/size_reservation.c',

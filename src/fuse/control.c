@@ -10,6 +10,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "client/mapped_stores.h"
 #include "client/owner.h"
 #include "common/base/build.h"
 #include "common/wire/retention.h"
@@ -171,6 +172,33 @@ static struct wire_u64s caller_groups(const struct identity *who, struct wire_ar
     return all;
 }
 
+struct clone_step {
+    struct clone_tree_req req;
+    char name[];
+};
+
+static void clone_tree_start(void *arg, int status)
+{
+    struct fop *op = arg;
+
+    if (status < 0)
+        trash_answered(op, status, NULL, 0);
+    else
+        op->call = tc_clone_tree(op->m->client, &((struct clone_step *)op->state)->req, trash_answered, op);
+}
+
+static void clone_tree(struct fop *op, const struct clone_tree_req *req)
+{
+    struct clone_step *step = op->state = tc_malloc(sizeof(*step) + req->name.n);
+
+    op->free_state = free;
+    step->req = *req;
+    step->req.name.p = req->name.n ? memcpy(step->name, req->name.p, req->name.n) : step->name;
+    op->call = req->id ? NULL : tc_collect_all_stores(op->m->client, clone_tree_start, op);
+    if (!op->call)
+        clone_tree_start(op, 0);
+}
+
 /* Inode numbers that a request may choose freely must be checked in collect() of confine.c. */
 static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *m, const struct identity *who)
 {
@@ -224,7 +252,7 @@ static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *
     } else if (m->type == MSG_CLONE_TREE) {
         q.clone.uid = uid;
         q.clone.to = ino;
-        op->call = tc_clone_tree(op->m->client, &q.clone, trash_answered, op);
+        clone_tree(op, &q.clone);
     } else if (m->type == MSG_VERSION_LIST) {
         bucket_versions_list(op, &q.versions, trash_answered);
     } else if (m->type == MSG_VERSIONING) {

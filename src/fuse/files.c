@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/mapped_stores.h"
 #include "common/env/takeover_memory.h"
 #include "fuse/caller.h"
 #include "fuse/last_page.h"
@@ -384,6 +385,16 @@ static void reply_seek(void *arg, int status, uint64_t off)
     fop_end(op);
 }
 
+static void seek_start(void *arg, int status)
+{
+    struct fop *op = arg;
+
+    if (status < 0)
+        reply_status(op, status);
+    else
+        op->call = tc_seek(op->m->client, op->file, op->off, op->flags == SEEK_HOLE, reply_seek, op);
+}
+
 static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t off, int whence, struct fuse_file_info *fi)
 {
     struct tc_file *f;
@@ -397,7 +408,12 @@ static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t off, int whence, stru
     if (!f)
         return;
     op = fop_new(req, ino);
-    op->call = tc_seek(op->m->client, f, (uint64_t)off, whence == SEEK_HOLE, reply_seek, op);
+    op->file = f;
+    op->off = (uint64_t)off;
+    op->flags = (uint32_t)whence;
+    op->call = tc_collect_hole_stores(op->m->client, op->ino, seek_start, op);
+    if (!op->call)
+        seek_start(op, 0);
 }
 
 /* ---- locks ---- */

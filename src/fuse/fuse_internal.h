@@ -184,6 +184,7 @@ struct fop {
     bool after_stand_in;
     struct env_timer timer; /* repeats a lookup */
     uint32_t flags;
+    uint32_t uid;  /* snapshots: who asks */
     size_t size;   /* readdir: room; xattr: size asked */
     bool plus;
     bool direct; /* the file is not in the page cache */
@@ -358,6 +359,7 @@ bool read_order_tracks_refills(const struct fuse_inode_io *io);
 /* invalidate.c */
 void invalidate_inode(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg),
                       void *done_arg);
+void write_back_pages(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg), void *done_arg);
 void invalidate_entry(void *arg, uint64_t parent, const char *name, void (*done)(void *done_arg), void *done_arg);
 void io_begin(struct fop *op); /* a READ or WRITE came */
 void io_end(struct fop *op);   /* its answer was written */

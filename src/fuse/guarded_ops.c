@@ -9,6 +9,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "client/mapped_stores.h"
 #include "fuse/access.h"
 #include "namespace/guard.h"
 
@@ -235,7 +236,9 @@ void guarded_rename(struct fop *op, const char *name, uint64_t new_dir, const ch
 {
     prepare(op, &(struct guarded){.send = send_rename, .status_done = reply_status, .flags = flags,
                                   .n_names = 2, .dirs = {op->ino, new_dir}, .names = {name, new_name}});
-    attempt(op);
+    op->call = flags ? NULL : tc_collect_replacement(op->m->client, op->ino, name, new_dir, new_name, begin, op);
+    if (!op->call)
+        attempt(op);
 }
 
 /* ---- setattr and ACLs ---- */
@@ -353,7 +356,10 @@ static void setattr_begin(void *arg, int status)
 void guarded_setattr(struct fop *op, const struct setattr_req *set, tc_entry_fn *done)
 {
     prepare(op, &(struct guarded){.send = send_setattr, .entry_done = done, .set = *set});
-    setattr_begin(op, 0);
+    /* The later writeback of an earlier store would replace the time. */
+    op->call = (set->mask & (SET_MTIME | SET_SIZE)) == SET_MTIME ? tc_collect_stores(op->m->client, op->ino, setattr_begin, op) : NULL;
+    if (!op->call)
+        setattr_begin(op, 0);
 }
 
 static void acl_attempted(void *arg, int status)

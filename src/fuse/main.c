@@ -576,6 +576,7 @@ static int run(struct daemon *d)
         .names = d->opt.names,
         .fence_on_lost_lock = d->opt.fence_mount,
         .invalidate_inode = invalidate_inode,
+        .write_back_pages = write_back_pages,
         .invalidate_entry = invalidate_entry,
         .invalidate_entry_may_miss = !entry_notification_takes_lock(),
         .expire_entries = expire_entries,

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "client/mapped_stores.h"
 #include "fuse/caller.h"
 #include "fuse/confine.h"
 #include "fuse/control.h"
@@ -107,7 +108,17 @@ static void op_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_dat
     fuse_reply_none(req);
 }
 
-static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi TC_UNUSED)
+static void getattr_start(void *arg, int status)
+{
+    struct fop *op = arg;
+
+    if (status < 0)
+        answer_attr(op, status, NULL, false);
+    else
+        op->call = tc_getattr_for_kernel(op->m->client, op->ino, reply_attr, op);
+}
+
+static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     struct fop *op;
 
@@ -123,7 +134,10 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
         tc_size_written(op->m->client, op->ino, op->m->last_write.end);
     op->kind = FOP_GETATTR;
     attr_begin(op);
-    op->call = tc_getattr_for_kernel(op->m->client, op->ino, reply_attr, op);
+    /* Only read() and lseek() name their file, and they have no use for the block count. */
+    op->call = fi ? NULL : tc_collect_hole_stores(op->m->client, op->ino, getattr_start, op);
+    if (!op->call)
+        getattr_start(op, 0);
 }
 
 /* Kept are nanoseconds from 1970 to 2554: what lies outside becomes the nearest, as on other filesystems. */
@@ -211,6 +225,21 @@ static void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t
     make(req, parent, name, (mode & S_IFMT) ? mode : mode | S_IFREG, rdev, NULL);
 }
 
+static void reply_snapshot(void *arg, int status, const struct tc_entry *e)
+{
+    answer_entry(arg, status, e, true);
+}
+
+static void snapshot_start(void *arg, int status)
+{
+    struct fop *op = arg;
+
+    if (status < 0)
+        reply_status(op, status);
+    else
+        op->call = tc_snapshot(op->m->client, op->ino, op->name, op->uid, reply_snapshot, op);
+}
+
 static void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
     uint32_t uid = tc_is_snapshots(parent) ? caller_uid_for_servers(req) : ID_UNKNOWN;
@@ -222,7 +251,11 @@ static void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t
     }
     if (tc_is_snapshots(parent)) {
         op = fop_new(req, parent);
-        op->call = tc_snapshot(op->m->client, op->ino, name, uid, reply_entry, op);
+        op->name = name;
+        op->uid = uid;
+        op->call = tc_collect_all_stores(op->m->client, snapshot_start, op);
+        if (!op->call)
+            snapshot_start(op, 0);
         return;
     }
     make(req, parent, name, (mode & ~(mode_t)S_IFMT) | S_IFDIR, 0, NULL);

@@ -417,6 +417,7 @@ struct tc_file {
     struct write_series series;
     struct kept_file *kept; /* takeover.c */
     struct tc_file *follow_prev, *follow_next; /* c->follow.files; follow_prev is NULL if it is not listed */
+    struct tc_file *mappable_prev, *mappable_next; /* c->outside.mappable; mappable_prev is NULL if it is not listed */
     struct file_locker *lockers; /* who may have a lock that was set through it */
     unsigned n_lockers;
 };
@@ -524,6 +525,7 @@ struct tc_client {
         struct env_timer timer;
         struct attr_drop *attr_drops; /* invalidations in flight, which may not end before the client does */
         struct revocation *revocations; /* dentry_revocation.c */
+        struct tc_file *mappable;       /* the files that are open for reading and writing */
         struct given_name *given;
         unsigned n_given;
         uint64_t serial;
@@ -615,6 +617,10 @@ bool outside_caches(const struct tc_file *f);
 struct tc_file *outside_mappable(const struct inode *i);
 /* Whether the kernel may have dirty pages of a mapping. It reports neither mmap() nor stores, so this is all that can be known. */
 bool outside_may_be_dirty(const struct inode *i);
+void outside_file_opened(struct tc_file *f);
+void outside_file_closed(struct tc_file *f);
+/* The kernel may have pages for this hole. Only a store to such a page can change the extents of the file. */
+void outside_hole(struct inode *i, uint64_t start, uint64_t end);
 /*
  * Whether the kernel may cache pages only under the write lease. Otherwise two clients that have locked different bytes of a page could
  * both store to it, and each would write all of it back (PROTOCOL 9.2). A lock beyond the end of the file, like SQLite's, covers no page.

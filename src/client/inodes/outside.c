@@ -90,13 +90,40 @@ bool outside_caches(const struct tc_file *f)
     return !f || f->mapped || !(f->flags & TC_OPEN_UNCACHED);
 }
 
+static bool is_mappable(const struct tc_file *f)
+{
+    return (f->flags & TC_OPEN_READ) && (f->flags & TC_OPEN_WRITE);
+}
+
+void outside_file_opened(struct tc_file *f)
+{
+    if (is_mappable(f))
+        DL_APPEND2(f->ino->c->outside.mappable, f, mappable_prev, mappable_next);
+}
+
+void outside_file_closed(struct tc_file *f)
+{
+    if (f->mappable_prev)
+        DL_DELETE2(f->ino->c->outside.mappable, f, mappable_prev, mappable_next);
+}
+
+void outside_hole(struct inode *i, uint64_t start, uint64_t end)
+{
+    struct inode_outside *o = &i->outside;
+
+    if (start >= end)
+        return;
+    o->holes_start = o->holes_end ? MIN(o->holes_start, start) : start;
+    o->holes_end = MAX(o->holes_end, end);
+}
+
 struct tc_file *outside_mappable(const struct inode *i)
 {
     struct tc_file *f, *found = NULL;
 
     DL_FOREACH(i->files, f)
     {
-        if ((f->flags & TC_OPEN_READ) && (f->flags & TC_OPEN_WRITE) && (!found || f->failed))
+        if (is_mappable(f) && (!found || f->failed))
             found = f;
     }
     return found;

@@ -66,6 +66,7 @@ static void fallocate_tick(struct tc_call *call)
         }
         dirty_write(c, i, NULL, 0, (size_t)(n - f->off), f->off);
         takeover_save_write(c, i, NULL, 0, n - f->off, f->off);
+        outside_hole(i, f->off, n); /* The kernel keeps a page that the range covers only in part. */
         call->file->dirtied = true;
     }
     i->x->rec->seq++; /* No block may follow, and only a later version replaces a time that utimes has set (PROTOCOL 9.1). */

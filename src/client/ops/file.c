@@ -33,6 +33,7 @@ static struct tc_file *file_new(struct tc_client *c, struct inode *i, uint32_t f
     f->error = i->unheard;
     inode_opened(i);
     DL_APPEND(i->files, f);
+    outside_file_opened(f);
     kernel_size_follow(c, i); /* the file may have grown since the kernel looked it up */
     return f;
 }
@@ -82,6 +83,7 @@ void file_unref(struct tc_client *c, struct tc_file *f)
         return;
     takeover_file_closed(c, f);
     kernel_size_unfollow(c, f);
+    outside_file_closed(f);
     readahead_close(c, f);
     DL_DELETE(i->files, f);
     free(f->lockers);

@@ -92,6 +92,14 @@ static void iov_zero(struct read_call *r, size_t len)
     }
 }
 
+/* The answer continues with a hole of @len bytes. */
+static void iov_hole(struct read_call *r, size_t len)
+{
+    if (outside_caches(r->call.file))
+        outside_hole(r->call.ino, r->off + r->got, r->off + r->got + len);
+    iov_zero(r, len);
+}
+
 /* Local bytes may change or go before the callback runs: copied. */
 static void iov_copy(struct read_call *r, const uint8_t *p, size_t len, size_t cap)
 {
@@ -135,7 +143,7 @@ static enum composed compose(struct read_call *r, size_t n)
             if (p)
                 iov_copy(r, p + at, want, n);
             else
-                iov_zero(r, want);
+                iov_hole(r, want);
             off += want;
             continue;
         }
@@ -154,14 +162,14 @@ static enum composed compose(struct read_call *r, size_t n)
             block_rewrite(c, i, b, block);
             again = true;
         }
-        if (b && b->kind == RUN_DATA) {
+        if (b && b->kind == RUN_DATA && block_visible(i, b->vepoch, block * BLOCK_SIZE) > 0) {
             size_t vis = block_visible(i, b->vepoch, block * BLOCK_SIZE);
             size_t show = vis > at ? MIN(vis - at, want) : 0;
 
             iov_add(r, b->data + at, show);
             iov_zero(r, want - show);
         } else {
-            iov_zero(r, want);
+            iov_hole(r, want);
         }
         off += want;
     }
@@ -352,6 +360,8 @@ static void read_done(struct read_call *r, size_t n)
         inode_attr(r->call.ino, r->attr);
     else
         readahead_passed(c, r->call.file, r->off + n);
+    if (outside_caches(r->call.file)) /* A page that is larger than a block reaches beyond the end of the file, which may grow. */
+        outside_hole(r->call.ino, (r->off + n + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE, r->off + r->len);
     outside_data(&r->call);
     c->stats.reads++;
     c->stats.read_bytes += n;

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Stores to a shared mapping stay in the kernel's dirty pages, of which it tells the daemon nothing. A request whose outcome depends on
+ * them therefore first *collects* them: the pages are invalidated, which writes them back, and the request waits until their data is
+ * buffered under the write lease like that of any write (docs/internals/FUSE.md 3.2).
+ *
+ * Each function returns NULL and calls nothing if there can be no such stores. Otherwise it fails only if it is cancelled or times out,
+ * because a failed writeback is reported to the file's descriptors. A truncation must not collect, because it blocks writeback.
+ */
+#pragma once
+
+#include "client/client.h"
+
+struct tc_call *tc_collect_stores(struct tc_client *c, uint64_t ino, tc_status_fn *fn, void *arg);
+/* Only the stores into holes, which change the file's extents and its block count. Other pages stay cached if they lie apart. */
+struct tc_call *tc_collect_hole_stores(struct tc_client *c, uint64_t ino, tc_status_fn *fn, void *arg);
+/* Those of the file that a rename is about to move, unless the new name is known to be free. */
+struct tc_call *tc_collect_replacement(struct tc_client *c, uint64_t parent, const char *name, uint64_t new_parent, const char *new_name,
+                                       tc_status_fn *fn, void *arg);
+/* Those of every file, because the client does not know which of them lie below a directory. */
+struct tc_call *tc_collect_all_stores(struct tc_client *c, tc_status_fn *fn, void *arg);
