@@ -9,6 +9,7 @@ import contextlib
 import ctypes
 import errno
 import fcntl
+import mmap
 import os
 import stat
 import struct
@@ -22,9 +23,13 @@ USERS = {'root': User(0, 0, [], 0o022), 'owner': User(OWNER, OWNER, [TEAM], 0o00
          'member': User(2003, 2003, [TEAM, OWNER], 0o077)}
 ACCESS_ACL, DEFAULT_ACL = 'system.posix_acl_access', 'system.posix_acl_default'
 AT_SYMLINK_NOFOLLOW, AT_EACCESS, AT_SYMLINK_FOLLOW = 0x100, 0x200, 0x400
-AT_EMPTY_PATH, AT_STATX_DONT_SYNC, STATX_TYPE, STX_MODE_OFFSET = 0x1000, 0x4000, 1, 28
+AT_EMPTY_PATH, AT_STATX_DONT_SYNC, STATX_BASIC_STATS, STX_UID_OFFSET = 0x1000, 0x4000, 0x7ff, 20
+MAPPED_BYTES, MS_SYNC = 2 << 20, 4
+Cached = collections.namedtuple('Cached', 'uid gid mode')
 SPECIAL_TIMES = {'now': (0, (1 << 30) - 1), 'omit': (0, (1 << 30) - 2)}
 RECENT_NS = 10 ** 18    # Steps set only earlier times, so a later one comes from the clock.
+
+libc.mmap64.restype = ctypes.c_ssize_t
 
 
 def become(user):
@@ -63,11 +68,12 @@ def attributes(status):
             'mtime': status.st_mtime_ns if status.st_mtime_ns < RECENT_NS else 'recent'}
 
 
-def cached_type(fd):
-    """Unlike fstat(), this does not refresh the kernel's attributes, which would hide stale ones."""
+def cached(file, follow=True):
+    """Unlike stat(), this does not refresh the kernel's attributes, which would hide stale ones."""
     status = ctypes.create_string_buffer(256)
-    checked(libc.statx(fd, b'', AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_TYPE, status))
-    return struct.unpack_from('H', status, STX_MODE_OFFSET)[0]
+    at, path = (file, b'') if isinstance(file, int) else (AT_FDCWD, file.encode())
+    checked(libc.statx(at, path, AT_EMPTY_PATH | AT_STATX_DONT_SYNC | (0 if follow else AT_SYMLINK_NOFOLLOW), STATX_BASIC_STATS, status))
+    return Cached(*struct.unpack_from('IIH', status, STX_UID_OFFSET))
 
 
 def attempt(function, *arguments, **options):
@@ -85,14 +91,15 @@ class Process:
     """A program that works below @top and keeps descriptors between steps."""
 
     def __init__(self, top):
-        self.top, self.fds = top, {}
+        self.top, self.fds, self.mappings = top, {}, {}
+        self.appending = set()  # the descriptors that were opened with O_APPEND
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
         while self.fds:
-            os.close(self.fds.popitem()[1])
+            self.close(next(iter(self.fds.values())))
 
     def locate(self, step, key='path'):
         """The path or descriptor that the step acts on, or None if it needs a descriptor that is not open."""
@@ -106,7 +113,7 @@ class Process:
         operands = [self.locate(step)] + ([self.locate(step, 'to')] if 'to' in step else [])
         if None in operands:
             return 'EBADF'
-        arguments = {key: value for key, value in step.items() if key not in ('do', 'user', 'mount', 'path', 'to', 'at', 'fd')}
+        arguments = {key: value for key, value in step.items() if key not in ('do', 'user', 'mount', 'path', 'to', 'at', 'fd', 'at_once')}
         with acting_as(step['user']):
             return attempt(getattr(self, step['do']), *operands, **arguments)
 
@@ -119,13 +126,17 @@ class Process:
         fd = os.open(path, bits, mode)
         if keep in self.fds:
             self.close(self.fds[keep])
-        if keep is None or stat.S_ISFIFO(cached_type(fd)):     # A pipe does not extend to other clients.
+        if keep is None or stat.S_ISFIFO(cached(fd).mode):     # A pipe does not extend to other clients.
             os.close(fd)
         else:
             self.fds[keep] = fd
+            self.appending |= {fd} if 'APPEND' in flags else set()
 
     def close(self, fd):
         self.fds = {slot: other for slot, other in self.fds.items() if other != fd}
+        self.appending.discard(fd)
+        if fd in self.mappings:
+            checked(libc.munmap(self.mappings.pop(fd), ctypes.c_size_t(MAPPED_BYTES)))
         os.close(fd)
 
     def write(self, fd, text, repeat=1, offset=None):
@@ -139,11 +150,44 @@ class Process:
         fcntl.flock(fd, fcntl.LOCK_UN)
         return result
 
+    def store(self, fd, text, repeat, offset):
+        """Leaves dirty pages in a shared mapping. Filesystems differ in when a store sets the modification time, so this sets it first.
+
+        Python's mmap module is of no use here, because it closes a duplicate of the descriptor, which writes the pages back.
+        """
+        data = text.encode() * repeat
+        if fd not in self.mappings:
+            address = libc.mmap64(None, ctypes.c_size_t(MAPPED_BYTES), mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_SHARED, fd,
+                                  ctypes.c_int64(0))
+            checked(address)
+            self.mappings[fd] = ctypes.c_void_p(address)
+        if os.fstat(fd).st_size < offset + len(data):
+            os.ftruncate(fd, offset + len(data))
+        os.utime(fd)
+        ctypes.memmove(self.mappings[fd].value + offset, data, len(data))
+
+    def msync(self, fd):
+        if fd in self.mappings:
+            checked(libc.msync(self.mappings[fd], ctypes.c_size_t(MAPPED_BYTES), MS_SYNC))
+
+    def read_extents(self, fd):
+        """Reads only what SEEK_DATA finds, like cp. It does not call fstat(), which could write dirty pages back."""
+        content, position = bytearray(), os.lseek(fd, 0, os.SEEK_CUR)
+        while (start := attempt(os.lseek, fd, len(content), os.SEEK_DATA)) != 'ENXIO':
+            content += bytes(start - len(content)) + os.pread(fd, os.lseek(fd, start, os.SEEK_HOLE) - start, start)
+        os.lseek(fd, position, os.SEEK_SET)
+        return digest(bytes(content).rstrip(b'\0'))
+
+    def read_blocks(self, fd):
+        """Takes a file without blocks for one large hole, like tar --sparse."""
+        status = os.fstat(fd)
+        return digest(os.pread(fd, status.st_size if status.st_blocks else 0, 0).rstrip(b'\0'))
+
     def read(self, fd, size, offset=None):
         return digest(os.read(fd, size) if offset is None else os.pread(fd, size, offset))
 
     def seek(self, fd, offset, whence):
-        return None if stat.S_ISDIR(cached_type(fd)) else os.lseek(fd, offset, whence)
+        return None if stat.S_ISDIR(cached(fd).mode) else os.lseek(fd, offset, whence)
 
     def set_append(self, fd, on):
         fcntl.fcntl(fd, fcntl.F_SETFL, os.O_APPEND if on else 0)

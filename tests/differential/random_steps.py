@@ -25,7 +25,9 @@ SLOTS = 3
 WEIGHTS = {'open': 14, 'close': 1, 'write': 10, 'read': 6, 'seek': 3, 'set_append': 1, 'fallocate': 2, 'fsync': 1, 'truncate': 4,
            'stat': 10, 'access': 2, 'list': 3, 'mkdir': 4, 'mkfifo': 1, 'rmdir': 3, 'unlink': 4, 'rename': 8, 'link': 3, 'symlink': 2,
            'readlink': 1, 'chmod': 5, 'chown': 4, 'utimes': 5, 'setxattr': 4, 'setacl': 5, 'getxattr': 3, 'listxattr': 2,
-           'removexattr': 2, 'tree': 1}
+           'removexattr': 2, 'tree': 1, 'store': 6, 'msync': 1, 'read_extents': 2, 'read_blocks': 2, 'pause': .3}
+AFTER_STORE = ['read_extents', 'read_blocks', 'utimes', 'rename', 'truncate', 'fallocate', 'write', 'chmod']
+AFTER_CHOWN = ['chmod', 'chown', 'utimes', 'setacl']
 
 
 class Generator(random.Random):
@@ -34,6 +36,8 @@ class Generator(random.Random):
         self.switch_rate = self.choice([.05, .3, .5])   # A mount that works alone for a while is granted delegations.
         self.mount, self.recent = 0, ['a']
         self.process = None
+        self.planned = [{'do': 'setacl', 'mount': 0, 'user': 'root', 'path': path, 'name': name, 'acl': self.acl()}
+                        for path in ('.', 'setgid', 'sticky') for name in (DEFAULT_ACL, ACCESS_ACL) if self.chance(.2)]
 
     def chance(self, probability):
         return self.random() < probability
@@ -54,6 +58,10 @@ class Generator(random.Random):
     def slot(self, kind=None):
         slots = [slot for slot, fd in self.process.fds.items() if not kind or kind(os.fstat(fd).st_mode)]
         return self.choice(slots) if slots else None
+
+    def mappable(self):
+        slots = [slot for slot, fd in self.process.fds.items() if fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_ACCMODE == os.O_RDWR]
+        return {'fd': self.choice(slots) if slots else None}
 
     def name(self, kind=None, new=.05):
         at = self.slot(stat.S_ISDIR)
@@ -91,6 +99,11 @@ class Generator(random.Random):
                 return self.opening() | {'keep': pick([None, *range(SLOTS)])}
             case 'close' | 'fsync':
                 return self.descriptor()
+            case 'msync' | 'read_extents' | 'read_blocks':
+                return self.mappable()
+            case 'store':
+                return self.mappable() | {'user': 'root', 'text': '%03d' % self.randrange(1000), 'repeat': pick([1, 1500, 30000]),
+                                          'offset': pick(OFFSETS)}
             case 'write':
                 return self.descriptor() | {'text': '%03d' % self.randrange(1000), 'repeat': pick([0, 1, 1, 1, 5, 1500, 30000]),
                                             'offset': pick([None, pick(OFFSETS)])}
@@ -138,13 +151,40 @@ class Generator(random.Random):
                 return self.file() | {'name': pick(XATTRS + [ACCESS_ACL, DEFAULT_ACL] * 3)}
         return {}
 
+    def path_of(self, slot):
+        return os.path.relpath(os.readlink('/proc/self/fd/%d' % self.process.fds[slot]), os.path.realpath(self.process.top))
+
+    def arguments_through(self, do, slot):
+        return {key: value for key, value in self.arguments(do).items() if key not in ('at', 'path', 'follow')} | {'fd': slot}
+
+    def plan_after_store(self, slot):
+        """Another call on the file while its pages are dirty, and perhaps a look from the other mount."""
+        do = self.choice(AFTER_STORE)
+        arguments = {'path': self.path_of(slot), 'to': self.existing(stat.S_ISREG)} if do == 'rename' else self.arguments_through(do, slot)
+        if do == 'write':
+            arguments['offset'] = self.choice(OFFSETS)
+        self.planned = [{'do': do, 'mount': self.mount, 'user': 'root'} | arguments]
+        self.planned += [{'do': 'tree', 'mount': self.mount ^ 1, 'user': 'root'}] * self.chance(.4)
+
+    def plan_handover(self, slot):
+        """The other mount gives an open file to another owner or group, and then a user changes it through the descriptor."""
+        do, owner = self.choice(AFTER_CHOWN), {'uid': self.choice([-1, OWNER, OTHER]), 'gid': self.choice([OWNER, OTHER, TEAM])}
+        self.planned = [{'do': 'chown', 'mount': self.mount ^ 1, 'user': 'root', 'path': self.path_of(slot)} | owner,
+                        {'do': do, 'mount': self.mount, 'user': self.choice(['owner', 'other'])} | self.arguments_through(do, slot)]
+
     def step(self, processes):
+        if self.planned:
+            return self.planned.pop(0)
         self.mount ^= self.chance(self.switch_rate)
         self.process = processes[self.mount]
         do = self.choices(list(WEIGHTS), WEIGHTS.values())[0]
         arguments = self.arguments(do)
         if arguments.get('fd', 0) is None:
             do, arguments = 'open', self.arguments('open')
+        if do == 'store' and self.chance(.8):
+            self.plan_after_store(arguments['fd'])
+        elif self.process.fds and self.chance(.04):
+            self.plan_handover(self.slot())
         if do == 'write' and arguments['offset'] is None and fcntl.fcntl(self.process.fds[arguments['fd']], fcntl.F_GETFL) & os.O_APPEND:
             do = 'locked_append'
         return {'do': do, 'mount': self.mount, 'user': self.choice([*USERS, 'root', 'owner'])} | arguments

@@ -13,12 +13,13 @@ import time
 
 import testbed
 import trees
-from calls import USERS, Process, attempt, outcome
+from calls import USERS, Process, attempt, digest, outcome
+from delays import Delays
 from random_steps import TREE, WEIGHTS, Generator
 from shrink import shrink
 
 Failure = collections.namedtuple('Failure', 'steps changes lines')
-READS = {'stat', 'access', 'list', 'readlink', 'getxattr', 'listxattr', 'tree'}
+READS = {'stat', 'access', 'list', 'readlink', 'getxattr', 'listxattr', 'tree', 'read_extents', 'read_blocks'}
 COMMON_ERRORS = {'EACCES', 'EPERM', 'ENOENT', 'EEXIST', 'ENOTDIR', 'EISDIR', 'ENOTEMPTY', 'EINVAL', 'ENODATA', 'EBADF', 'ENAMETOOLONG'}
 COVERAGE_STEPS = 4000   # A run of this length must have seen each of these errors, and each call succeed.
 
@@ -30,19 +31,34 @@ def comparable(step, local):
     except (OSError, TypeError, KeyError):
         return True
     user = USERS[step['user']]
-    if step['do'] in ('write', 'locked_append', 'truncate') or (step['do'] == 'open' and 'TRUNC' in step['flags']):
+    if step['do'] in ('write', 'locked_append', 'truncate', 'chown') or (step['do'] == 'open' and 'TRUNC' in step['flags']):
         if status.st_mode & (stat.S_ISGID | stat.S_IXGRP) == stat.S_ISGID and user.uid and status.st_gid not in (user.gid, *user.groups):
             return False    # The kernel does not ask a FUSE daemon to clear this setgid bit.
     if step['do'] == 'chown' and step['uid'] == step['gid'] == -1 and status.st_mode & (stat.S_ISUID | stat.S_ISGID):
         return False        # Nor does it pass on a chown without IDs, which locally clears both bits.
     if step['do'] == 'truncate' and 'path' in step and stat.S_ISREG(status.st_mode) and step['length'] == status.st_size:
         return False        # ext4 and Tercet set the modification time, but tmpfs does not always.
+    if step['do'] == 'store' and local.locate(step) in local.appending:
+        return testbed.MAPS_APPENDING_FILES
     return True
 
 
-def perform(step, processes):
+def read_copy(step, top, cluster):
+    """The content of a file in a new snapshot or clone of the step's path. Locally there is no @cluster, and it is the original's."""
+    source = copy = os.path.join(top, step['path'])
+    if cluster and step['do'] == 'snapshot':
+        os.mkdir(copy := '%s/.snapshots/%d' % (source, time.monotonic_ns()))
+    elif cluster:
+        cluster.tercet('clone', source, copy := '%s-clone-%d' % (top, time.monotonic_ns()))
+    with open(os.path.normpath(os.path.join(copy, step.get('read', ''))), 'rb') as file:
+        return digest(file.read())
+
+
+def perform(step, processes, cluster=None):
     process = processes[step['mount']]
-    return attempt(trees.describe, process.top) if step['do'] == 'tree' else process.perform(step)
+    if step['do'] in ('snapshot', 'clone'):     # Only cases have these, because a snapshot can make st_blocks too low (posix.md).
+        return read_copy(step, process.top, cluster)
+    return attempt(trees.describe, process.top) if step['do'] in ('tree', 'pause') else process.perform(step)
 
 
 class Comparison:
@@ -58,14 +74,18 @@ class Comparison:
             stack.callback(shutil.rmtree, self.bed.local + name)
             local = [stack.enter_context(Process(self.bed.local + name)) for _ in self.bed.mounts]
             mounted = [stack.enter_context(Process(mount + name)) for mount in self.bed.mounts]
+            delays = stack.enter_context(Delays(self.bed, local, mounted))
             for step in itertools.chain(make_steps(local), ({'do': 'tree', 'mount': mount} for mount in (1, 0))):
                 if not comparable(step, local[step['mount']]):
                     continue
                 progress()
                 done.append(step)
-                expected = perform(step, local)
-                if lines := trees.differences(perform(step, mounted), expected):
+                if lines := delays.before(step):
                     return Failure(done, changes + [step], lines)
+                expected = perform(step, local)
+                if lines := trees.differences(perform(step, mounted, self.bed.cluster), expected):
+                    return Failure(done, changes + [step], lines)
+                delays.after(step, outcome(expected) == 'success')
                 if outcome(expected) == 'success' and step['do'] not in READS:
                     changes.append(step)
                 self.outcomes[step['do'], outcome(expected)] += 1
@@ -86,7 +106,7 @@ class Comparison:
 
     def check_coverage(self):
         succeeded = {do for do, result in self.outcomes if result == 'success'}
-        missing = (set(WEIGHTS) - succeeded) | (COMMON_ERRORS - {result for _, result in self.outcomes})
+        missing = ({do for do, weight in WEIGHTS.items() if weight >= 1} - succeeded) | (COMMON_ERRORS - {result for _, result in self.outcomes})
         print('%d steps, %d combinations of call and errno' % (self.outcomes.total(), len(self.outcomes)))
         assert self.outcomes.total() < COVERAGE_STEPS or not missing, 'never seen: %s' % missing
 
