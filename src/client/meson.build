@@ -27,6 +27,7 @@ client_sources = files(
   'inodes/readahead.c',
   'inodes/recall.c',
   'inodes/lost_lease.c',
+  'inodes/size_bounds.c',
   'inodes/size_poll.c',
   'inodes/write_rollback.c',
   'inodes/write_series.c',

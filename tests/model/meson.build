@@ -7,7 +7,7 @@ foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay',
                 'notify', 'mount-holders', 'database', 'overtake',
                 'quorum', 'leader-lease', 'handoff', 'horizon', 'caching', 'outside', 'dentries', 'suspend', 'clocks',
                 'early-write', 'exclusive-rename', 'lock-turns', 'deadlock', 'name-log', 'replace', 'writeback', 'quota', 'credit',
-                'snapshots', 'snapshot-barrier', 'mirror', 'clones', 'size', 'expect', 'addresses', 'salvage', 'journal', 'evict', 'lost',
+                'snapshots', 'snapshot-barrier', 'mirror', 'clones', 'expect', 'addresses', 'salvage', 'journal', 'evict', 'lost',
                 'index-gap', 'unclean-repair', 'versions', 'retention', 'owner',
                 'stripe-holders', 'stripe-collect', 'stripe-recode', 'fragment-corruption', 'fragment-gaps', 'layout-removal',
                 'layout-restore', 'mtime', 'resend']
@@ -21,6 +21,11 @@ endforeach
 test('model-expiry',
   executable('model-expiry', 'expiry.c', '../../src/meta/fsm/expiry_horizon.c', link_with: explore_lib, include_directories: tests_inc,
     dependencies: [common_dep, xxhash_dep]),
+  protocol: 'tap', suite: 'model', timeout: 300, env: fast_malloc_env)
+# This one runs the client's own bounds.
+test('model-size',
+  executable('model-size', 'size.c', '../../src/client/inodes/size_bounds.c', link_with: explore_lib, include_directories: tests_inc,
+    dependencies: [common_dep, xxhash_dep], c_args: ['-Wno-conversion']),
   protocol: 'tap', suite: 'model', timeout: 300, env: fast_malloc_env)
 # This one explores the storage node's own decision.
 test('model-retire',

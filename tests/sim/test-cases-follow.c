@@ -338,7 +338,7 @@ static void check_lag(unsigned rounds)
         rounds--;
     for (unsigned client = READER; client < s.c->opt.n_client; client++) {
         for (unsigned k = 0; k < FILES; k++)
-            ck_assert_uint_ge(watched(client, k)->kernel.size_max, (uint64_t)rounds * LINE);
+            ck_assert_uint_ge(size_bounds_now(&watched(client, k)->kernel.size).max, (uint64_t)rounds * LINE);
     }
 }
 
@@ -380,8 +380,8 @@ static void check_settled(uint64_t size)
             const struct inode *i = watched(client, k);
 
             ck_assert(i->held & LEASE_S);
-            ck_assert_uint_eq(i->kernel.size_min, size);
-            ck_assert_uint_eq(i->kernel.size_max, size);
+            ck_assert_uint_eq(size_bounds_now(&i->kernel.size).min, size);
+            ck_assert_uint_eq(size_bounds_now(&i->kernel.size).max, size);
         }
     }
     ck_assert_msg(!s.c->failed, "%s", s.c->why);

@@ -2,6 +2,7 @@
 /* The parts of the client's struct inode (inodes.h) that belong to one module each. All start as zeros, and times are env_now(). */
 #pragma once
 
+#include "client/inodes/size_bounds.h"
 #include "common/env/env.h"
 
 /* recall.c: the recalls that have arrived, and the progress of ending or downgrading the lease. */
@@ -53,13 +54,9 @@ struct inode_outside {
 
 /* kernel_size.c: the attributes that the kernel uses without asking. */
 struct inode_kernel {
-    uint64_t size_min, size_max;               /* bounds of the size that it has cached */
-    uint64_t writer_size_min, writer_size_max; /* the same over the time since the last write (kernel_size_for_writer()) */
-    uint64_t written_size;                     /* Its size reaches this before its next write begins. */
+    struct size_bounds size;
     struct size_update *size_update;
     uint32_t mode, uid, gid; /* The mode is 0 if these are not certain. */
-    bool truncated_here;     /* under this lease, so the kernel has that size, or is about to */
-    bool size_lags;          /* Its size is too small, and cannot be raised until the READs in flight are answered. */
 
     /* kernel_owner.c */
     bool owner_changing;               /* A change was announced, and no attributes have been seen under a lease since. */

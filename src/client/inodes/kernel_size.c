@@ -32,8 +32,7 @@
 struct size_update {
     struct inode *ino; /* pinned */
     uint64_t breaks;   /* of the lease under which it began */
-    uint64_t max_before;
-    bool leased, grows, succeeded, lags;
+    bool leased, grows;
     struct waitq calls;
 };
 
@@ -59,7 +58,7 @@ static uint64_t size_now(const struct inode *i)
 
 static bool update_pending(const struct inode *i)
 {
-    return i->kernel.size_update && !i->kernel.size_update->succeeded;
+    return size_bounds_update(&i->kernel.size) == SIZE_UPDATE_PENDING;
 }
 
 /* ---- bounds ----------------------------------------------------------------------------------------------------------------- */
@@ -76,29 +75,13 @@ static void permissions_taken(struct inode *i)
     i->kernel.gid = i->attr.gid;
 }
 
-void kernel_size_may_fall(struct inode *i, uint64_t size)
-{
-    i->kernel.size_min = MIN(i->kernel.size_min, size);
-    i->kernel.written_size = MIN(i->kernel.written_size, size);
-}
-
 void kernel_size_given(struct inode *i, uint64_t size)
 {
-    kernel_size_may_fall(i, size);
-    i->kernel.size_max = MAX(i->kernel.size_max, size);
-    if (!i->opens) { /* There is no I/O that could make the kernel ignore the answer. */
-        i->kernel.size_min = size;
-        kernel_size_write_ended(i);
+    size_bounds_given(&i->kernel.size, size, i->opens > 0);
+    if (!i->opens)
         permissions_taken(i);
-    } else if (!permissions_current(i)) {
+    else if (!permissions_current(i))
         i->kernel.mode = 0;
-    }
-}
-
-void kernel_size_extended(struct inode *i, uint64_t end)
-{
-    i->kernel.size_min = MAX(i->kernel.size_min, end);
-    i->kernel.size_max = MAX(i->kernel.size_max, end);
 }
 
 /* The writer's thread raises the size when it next runs. Attributes that got there first would zero the end of a reader's page. */
@@ -106,14 +89,13 @@ void kernel_size_extending(struct inode *i, uint64_t end)
 {
     const struct tc_file *f;
 
-    i->kernel.size_max = MAX(i->kernel.size_max, end);
-    i->kernel.written_size = MAX(i->kernel.written_size, end);
+    size_bounds_extending(&i->kernel.size, end);
     DL_FOREACH(i->files, f)
     {
         if ((f->flags & TC_OPEN_READ) && outside_caches(f))
             return;
     }
-    kernel_size_extended(i, end);
+    size_bounds_extended(&i->kernel.size, end);
 }
 
 void tc_size_written(struct tc_client *c, uint64_t ino, uint64_t end)
@@ -121,46 +103,23 @@ void tc_size_written(struct tc_client *c, uint64_t ino, uint64_t end)
     struct inode *i = inode_find(c, ino);
 
     if (i)
-        i->kernel.size_min = MAX(i->kernel.size_min, MIN(end, i->kernel.written_size));
-}
-
-struct size_bounds kernel_size_for_writer(const struct inode *i)
-{
-    uint64_t min = MIN(i->kernel.writer_size_min, i->kernel.size_min);
-
-    return (struct size_bounds){MAX(min, i->kernel.written_size), MAX(i->kernel.writer_size_max, i->kernel.size_max)};
+        size_bounds_written(&i->kernel.size, end);
 }
 
 uint64_t tc_size_before_write(const struct tc_file *f, uint64_t off)
 {
-    return MIN(kernel_size_for_writer(f->ino).min, off);
-}
-
-struct size_bounds kernel_size_recent(const struct inode *i)
-{
-    struct size_bounds now = {MAX(i->kernel.size_min, i->kernel.written_size), i->kernel.size_max};
-
-    return update_pending(i) ? kernel_size_for_writer(i) : now;
-}
-
-void kernel_size_write_ended(struct inode *i)
-{
-    if (update_pending(i))
-        return;
-    i->kernel.writer_size_min = UINT64_MAX;
-    i->kernel.writer_size_max = 0;
+    return MIN(size_bounds_for_writer(&f->ino->kernel.size).min, off);
 }
 
 void kernel_size_unknown(struct tc_client *c, struct inode *i)
 {
-    kernel_size_may_fall(i, 0);
-    i->kernel.size_max = UINT64_MAX;
-    kernel_size_expired(c, i);
+    size_bounds_forget(&i->kernel.size);
+    kernel_size_follow(c, i);
 }
 
 void kernel_size_expired(struct tc_client *c, struct inode *i)
 {
-    i->kernel.truncated_here = i->kernel.size_lags = false;
+    size_bounds_lease_ended(&i->kernel.size);
     kernel_size_follow(c, i);
 }
 
@@ -168,12 +127,8 @@ void tc_size_truncated(struct tc_client *c, uint64_t ino, uint64_t size)
 {
     struct inode *i = inode_find(c, ino);
 
-    if (!i)
-        return;
-    i->kernel.size_min = i->kernel.written_size = size;
-    i->kernel.truncated_here = !i->kernel.size_update; /* An update that is under way may yet raise the kernel's size to the old one. */
-    /* With a reader, a READ may be answered before the kernel has processed the answer to the truncate. */
-    i->kernel.size_max = open_with(i, TC_OPEN_READ) || i->kernel.size_update ? MAX(i->kernel.size_max, size) : size;
+    if (i)
+        size_bounds_truncated(&i->kernel.size, size, open_with(i, TC_OPEN_READ));
 }
 
 bool tc_attr_known(struct tc_client *c, uint64_t ino, struct attr *ret_attr)
@@ -193,11 +148,8 @@ static void update_progressed(void *arg, bool lags)
 {
     struct size_update *u = arg;
 
-    u->lags = lags;
-    if (lags && u->ino->kernel.size_lags)
+    if (!size_bounds_update_progressed(&u->ino->kernel.size, lags))
         return;
-    u->ino->kernel.size_lags = lags;
-    u->succeeded = !lags;
     if (u->calls.head) /* The application has been waiting for this, not pausing. */
         u->ino->hold.used = MAX(u->ino->hold.used, env_now(u->ino->c->env));
     waitq_tick(&u->calls);
@@ -209,18 +161,10 @@ static void update_ended(void *arg, bool timed_out)
     struct inode *i = u->ino;
     bool leased = u->leased;
 
-    if (!u->succeeded)
+    if (update_pending(i))
         i->kernel.mode = 0;
-    i->kernel.size_lags = i->kernel.size_lags && u->lags;
-    if (timed_out && i->kernel.size_lags) {
-        kernel_size_may_fall(i, 0);
+    if (size_bounds_update_ended(&i->kernel.size, timed_out))
         kernel_size_follow(i->c, i);
-    } else if (timed_out && !u->succeeded) {
-        kernel_size_unknown(i->c, i);
-    } else if (!u->succeeded) { /* The file could not be reached. A later caller may provide a way. */
-        i->kernel.size_max = MAX(i->kernel.size_max, u->max_before);
-    }
-    i->kernel.size_lags = i->kernel.size_lags && leased; /* The end of a lease resets it, so it must not be carried into the next one. */
     i->kernel.size_update = NULL;
     waitq_wake(&u->calls);
     free(u);
@@ -248,7 +192,7 @@ bool tc_size_frozen(struct tc_client *c, uint64_t ino)
 
 static bool only_grows(const struct inode *i)
 {
-    return i->kernel.size_max <= size_now(i) && permissions_current(i);
+    return size_bounds_now(&i->kernel.size).max <= size_now(i) && permissions_current(i);
 }
 
 bool tc_size_only_grows(const struct tc_file *f)
@@ -256,21 +200,15 @@ bool tc_size_only_grows(const struct tc_file *f)
     return only_grows(f->ino);
 }
 
-/* The bounds are set at the start, so that they cover whatever the kernel is given meanwhile. */
 static void update_start(struct tc_client *c, struct inode *i, bool leased)
 {
-    struct size_bounds writer = kernel_size_for_writer(i);
-    enum tc_size_change change = only_grows(i) ? TC_SIZE_GROWS : i->kernel.size_min >= size_now(i) ? TC_SIZE_SHRINKS : TC_SIZE_ANY;
+    bool shrinks = size_bounds_now(&i->kernel.size).min >= size_now(i);
+    enum tc_size_change change = only_grows(i) ? TC_SIZE_GROWS : shrinks ? TC_SIZE_SHRINKS : TC_SIZE_ANY;
 
     permissions_taken(i);
-    i->kernel.writer_size_min = writer.min;
-    i->kernel.writer_size_max = writer.max;
+    size_bounds_update_began(&i->kernel.size, size_now(i), leased);
     i->kernel.size_update = tc_calloc(1, sizeof(*i->kernel.size_update));
-    *i->kernel.size_update = (struct size_update){.ino = i, .breaks = i->breaks, .max_before = i->kernel.size_max, .leased = leased,
-                                           .grows = change == TC_SIZE_GROWS};
-    i->kernel.size_lags = i->kernel.size_lags && i->kernel.size_max <= size_now(i);
-    kernel_size_may_fall(i, size_now(i));
-    i->kernel.size_min = i->kernel.size_max = size_now(i);
+    *i->kernel.size_update = (struct size_update){.ino = i, .breaks = i->breaks, .leased = leased, .grows = change == TC_SIZE_GROWS};
     i->readers++;
     inode_pin(i);
     waitq_wake(&i->wq); /* reads that a recall holds back are admitted now */
@@ -284,7 +222,7 @@ static bool update_await(struct tc_call *call, unsigned *tries)
 
     if (*tries >= UPDATE_TRIES_MAX)
         return false;
-    *tries += i->kernel.size_lags ? 1 : FAILED_TRY_WEIGHT;
+    *tries += size_bounds_lag(&i->kernel.size) ? 1 : FAILED_TRY_WEIGHT;
     if (!i->kernel.size_update)
         update_start(call->c, i, true);
     call_leave(call);
@@ -297,7 +235,7 @@ bool kernel_size_wait_write(struct tc_call *call, bool direct)
 {
     struct size_update *u = call->ino->kernel.size_update;
 
-    if (!u || !(direct || (u->grows && !u->succeeded && !call->ino->kernel.size_lags)))
+    if (!u || !(direct || (u->grows && update_pending(call->ino) && !size_bounds_lag(&call->ino->kernel.size))))
         return false;
     call_wait(call, &u->calls);
     return true;
@@ -305,7 +243,7 @@ bool kernel_size_wait_write(struct tc_call *call, bool direct)
 
 bool kernel_size_raise(struct tc_client *c, struct inode *i)
 {
-    if (i->kernel.size_update || i->kernel.size_min >= size_now(i))
+    if (!size_bounds_may_raise(&i->kernel.size, size_now(i)))
         return false;
     update_start(c, i, false);
     return true;
@@ -313,7 +251,7 @@ bool kernel_size_raise(struct tc_client *c, struct inode *i)
 
 void kernel_size_catch_up(struct tc_client *c, struct inode *i, bool direct)
 {
-    if (c->cfg.update_size && !i->kernel.size_update && i->kernel.size_min < size_now(i) && (direct || only_grows(i)))
+    if (c->cfg.update_size && size_bounds_may_raise(&i->kernel.size, size_now(i)) && (direct || only_grows(i)))
         update_start(c, i, true);
 }
 
@@ -324,11 +262,8 @@ bool kernel_size_admits(struct tc_client *c, const struct inode *i)
 
 bool kernel_size_wait(struct tc_call *call, uint64_t size, uint64_t off, uint64_t len, unsigned *tries)
 {
-    const struct inode *i = call->ino;
-    bool too_large = outside_caches(call->file) && off + len > size && i->kernel.size_max > MAX(size, off);
-    bool too_small = i->kernel.size_min < MIN(size_now(i), off + len);
-
-    return call->c->cfg.update_size && (too_large || ((too_small || update_pending(i)) && !i->kernel.size_lags)) &&
+    return call->c->cfg.update_size &&
+           size_bounds_read_waits(&call->ino->kernel.size, size, size_now(call->ino), off, len, outside_caches(call->file)) &&
            update_await(call, tries);
 }
 
@@ -348,14 +283,11 @@ static bool is_followed(const struct tc_client *c, const struct inode *i, uint32
 
 static bool is_doubtful(struct tc_client *c, struct inode *i, uint32_t users)
 {
-    uint64_t size;
-
     if (!is_followed(c, i, users))
         return false;
-    size = size_now(i);
     if (!lease_s_ok(c, i) && !kernel_size_admits(c, i))
         return true;
-    return update_pending(i) || i->kernel.size_min < size || (i->kernel.size_max > size && !i->kernel.truncated_here);
+    return size_bounds_doubtful(&i->kernel.size, size_now(i));
 }
 
 bool kernel_size_doubtful(struct tc_client *c, struct inode *i)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps the file size that the kernel has cached in step with the real one when other clients change it. The client tracks a lower and an
- * upper bound of the kernel's size, and makes reads and attribute replies wait for an update whenever a wrong size could expose zeros or
- * hide data. The FUSE layer carries out such an *update* (fuse/size_update.c), and a call stops waiting after a bounded number of attempts.
+ * Keeps the file size that the kernel has cached in step with the real one when other clients change it. The client tracks bounds of the
+ * kernel's size (size_bounds.h), and makes reads and attribute replies wait for an update whenever a wrong size could expose zeros or hide
+ * data. The FUSE layer carries out such an *update* (fuse/size_update.c), and a call stops waiting after a bounded number of attempts.
  *
  * A file that is open for reading and has lost its lease is *followed*: size_poll.c polls its size, because sendfile and splice stop at the
  * kernel's size without sending a request. kernel_size.c explains the rules. It also implements tc_size_update(), tc_size_truncated(),
@@ -14,25 +14,10 @@
 
 /* The kernel may take @size from attributes that are being sent. */
 void kernel_size_given(struct inode *i, uint64_t size);
-/* The kernel's size may become as small as @size. */
-void kernel_size_may_fall(struct inode *i, uint64_t size);
-/* A write succeeds, so the kernel raises its size to at least @end. */
-void kernel_size_extended(struct inode *i, uint64_t end);
-/* The same if the kernel raises it only when the writer's call ends, so that a reader may need an update before that. */
+/* A write succeeds, and the kernel raises its size to @end when the writer's call ends. A reader may need an update before that. */
 void kernel_size_extending(struct inode *i, uint64_t end);
 /* A write that extends the file may wait for a running update, and keeps the lease meanwhile. Returns true if @call does. */
 bool kernel_size_wait_write(struct tc_call *call, bool direct);
-/*
- * The bounds of the size that the kernel's next write has started from. It may have read that size at any time since the previous write,
- * whose end is reported with kernel_size_write_ended().
- */
-struct size_bounds {
-    uint64_t min, max;
-};
-struct size_bounds kernel_size_for_writer(const struct inode *i);
-void kernel_size_write_ended(struct inode *i);
-/* The same without the sizes that a completed update has replaced. */
-struct size_bounds kernel_size_recent(const struct inode *i);
 /* Discards the bounds, so that the next use of the size needs an update. */
 void kernel_size_unknown(struct tc_client *c, struct inode *i);
 void kernel_size_expired(struct tc_client *c, struct inode *i); /* the lease has ended */

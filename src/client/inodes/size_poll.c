@@ -87,7 +87,7 @@ static void take_result(struct rpc *r, struct inode *i, const struct polled_size
         inode_take_attr(c, i, &p->attr, false, false);
     if (lease_s_ok(c, i)) {
         kernel_size_refresh(c, i);
-    } else if (!p->has_grant && poll_applies(c, i) && i->kernel.size_min < i->attr.size) {
+    } else if (!p->has_grant && poll_applies(c, i) && size_bounds_now(&i->kernel.size).min < i->attr.size) {
         i->follow.updating = true;
         inode_pin(i);
         DL_APPEND2(c->follow.grown, i, follow.prev, follow.next);

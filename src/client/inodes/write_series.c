@@ -6,10 +6,10 @@ bool series_request(struct tc_file *f, uint64_t off, size_t len, bool append)
 {
     struct write_series *s = &f->series;
     const struct inode *i = f->ino;
-    struct size_bounds kernel = kernel_size_for_writer(i);
+    struct size_range kernel = size_bounds_for_writer(&i->kernel.size), now = size_bounds_now(&i->kernel.size);
     bool failed = f->flags & FILE_WRITE_FAILED;
     /* A call that appends begins at the kernel's size, which another client may have moved to the end of a failed call. */
-    bool restarts = failed && (append || s->refused) && (off == i->kernel.size_min || off == i->kernel.size_max);
+    bool restarts = failed && (append || s->refused) && (off == now.min || off == now.max);
     bool continues = s->next && off == s->next && !restarts;
 
     if (!continues && (s->next || !failed)) { /* After a takeover, this may be any part of the call that failed. */
@@ -24,7 +24,7 @@ bool series_request(struct tc_file *f, uint64_t off, size_t len, bool append)
 
 struct series_position series_position(const struct inode *i, uint64_t position)
 {
-    struct size_bounds kernel = kernel_size_recent(i);
+    struct size_range kernel = size_bounds_recent(&i->kernel.size);
 
     return (struct series_position){.is_kernel_size = kernel.max != UINT64_MAX && (position == kernel.min || position == kernel.max),
                                     .exact = kernel.min == kernel.max, .kernel_max = kernel.max};
@@ -65,7 +65,7 @@ void series_set_error(struct tc_file *f, int error)
     f->flags = error ? f->flags | FILE_WRITE_FAILED : f->flags & ~FILE_WRITE_FAILED;
     takeover_save_errors(f);
     if (error && !f->series.refused) /* The kernel may not count the parts that succeeded. */
-        kernel_size_may_fall(f->ino, f->series.size_min);
+        size_bounds_may_fall(&f->ino->kernel.size, f->series.size_min);
 }
 
 uint64_t series_undo_size(const struct tc_file *f, uint64_t size)
@@ -77,14 +77,14 @@ uint64_t series_undo_size(const struct tc_file *f, uint64_t size)
 
 bool tc_may_undo_write(const struct tc_file *f, uint64_t size)
 {
-    struct size_bounds kernel = kernel_size_for_writer(f->ino);
+    struct size_range kernel = size_bounds_for_writer(&f->ino->kernel.size);
 
     return (f->flags & FILE_WRITE_FAILED) && size >= MIN(f->series.size_min, kernel.min) && size <= MAX(f->series.next, kernel.max);
 }
 
 bool tc_may_be_kernel_size(const struct tc_file *f, uint64_t size)
 {
-    struct size_bounds kernel = kernel_size_for_writer(f->ino);
+    struct size_range kernel = size_bounds_for_writer(&f->ino->kernel.size);
 
     return size >= kernel.min && size <= kernel.max;
 }

@@ -70,10 +70,10 @@ static void fallocate_tick(struct tc_call *call)
         call->file->dirtied = true;
     }
     i->x->rec->seq++; /* No block may follow, and only a later version replaces a time that utimes has set (PROTOCOL 9.1). */
-    if (i->kernel.size_min < i->x->rec->size) /* The update that this needs must not be skipped. */
+    if (size_bounds_now(&i->kernel.size).min < i->x->rec->size) /* The update that this needs must not be skipped. */
         kernel_size_extending(i, keep ? 0 : end);
     else
-        kernel_size_extended(i, keep ? 0 : end);
+        size_bounds_extended(&i->kernel.size, keep ? 0 : end);
     write_changed(c, i, keep ? 0 : end);
     call_finish(call, 0);
 }

@@ -302,7 +302,7 @@ static void setattr_answer(struct tc_call *call, int status)
     bool incomplete = s->undoes && (status == -TC_E_CHANGED || (status == 0 && s->set.size != s->undo_to));
 
     if (s->undoes && call->ino)
-        kernel_size_write_ended(call->ino);
+        size_bounds_write_ended(&call->ino->kernel.size);
     entry_answer(call, incomplete ? -TC_E_IO : status);
     if (call->file) /* This follows the reply, because a daemon that takes over must decide an unanswered request the same way. */
         series_set_error(call->file, 0);

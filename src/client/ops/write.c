@@ -169,7 +169,7 @@ static void write_finish(struct write_call *w)
     if (w->from_kernel)
         kernel_size_extending(call->ino, w->kernel_end);
     else
-        kernel_size_extended(call->ino, w->kernel_end);
+        size_bounds_extended(&call->ino->kernel.size, w->kernel_end);
     call_leave(call);
     if (!call->file || !(call->file->flags & TC_OPEN_SYNC)) {
         call_finish(call, 0);
@@ -447,7 +447,7 @@ static void write_answer(struct tc_call *call, int status)
     const struct write_call *w = container_of(call, struct write_call, w.call);
 
     if (w->from_kernel)
-        kernel_size_write_ended(call->ino);
+        size_bounds_write_ended(&call->ino->kernel.size);
     if (w->direct && (status < 0 || call->file->series.error))
         series_set_error(call->file, status < 0 ? status : call->file->series.error);
     if (call->fn.write)
