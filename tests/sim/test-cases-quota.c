@@ -279,6 +279,52 @@ START_TEST(deleted_and_open)
 }
 END_TEST
 
+/* Fills the quota with a file, and closes it. */
+static void fill_and_close(struct actor *a)
+{
+    struct play *p = a->arg;
+    struct tc_file *file;
+
+    ck_assert_int_eq(a_make(a, p->dir, "closed", S_IFREG | 0644, true), 0);
+    ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &file), 0);
+    ck_assert_int_eq(a_write(a, file, "x", 1, LIMIT - 1, false), 0);
+    ck_assert_int_eq(a_fsync(a, file), 0);
+    a_release(a, file, a->cl->kills);
+    p->s.ended = true;
+}
+
+static void delete_and_put_byte(struct actor *a)
+{
+    const struct filler *f = a->arg;
+
+    ck_assert_int_eq(a_unlink(a, f->p->dir, "closed", false), 0);
+    put_byte(a);
+}
+
+/* A client that was cut off lists a deleted file when it returns. It must be asked whether that is open before a writer is refused. */
+START_TEST(deleted_while_cut_off)
+{
+    static struct play p;
+
+    ck_assert(scene_start(&p.s, 2, NULL));
+    actor_new(&p.s.c->clients[0], set_up, &p);
+    ck_assert(scene_wait(&p.s, &p.s.written, 5000));
+    set_quota(&p);
+    actor_new(&p.s.c->clients[0], fill_and_close, &p);
+    ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
+    scene_cut(&p.s, 0, true, true, true);
+    p.s.ended = false;
+    p.fillers[1].p = &p;
+    actor_new(&p.s.c->clients[1], delete_and_put_byte, &p.fillers[1]);
+    scene_run(&p.s, 3000);
+    member_kill(cluster_leader(p.s.c));
+    scene_run(&p.s, 4000);
+    scene_cut(&p.s, 0, true, true, false);
+    ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
+    ck_assert(!p.fillers[1].full);
+}
+END_TEST
+
 static uint64_t seed;
 
 static bool random_deaths(struct scene *s, const uint64_t off[RULE_LAYERS])
@@ -304,7 +350,7 @@ END_TEST
 
 int main(void)
 {
-    const TTest *const tests[] = {to_the_last_byte, deleted_and_open, through_deaths};
+    const TTest *const tests[] = {to_the_last_byte, deleted_and_open, deleted_while_cut_off, through_deaths};
 
     return cases_run("quota", tests, ARRAY_SIZE(tests));
 }

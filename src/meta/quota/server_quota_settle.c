@@ -46,6 +46,7 @@ struct quota_writer {
     uint64_t ino, dir;
     uint64_t since; /* the serial number of its first refusal */
     uint64_t used_at;
+    bool all_open; /* At its last refusal, some client had a lease on each deleted file, so a round could ask about it. */
     bool settled;
     UT_hash_handle hh;
 };
@@ -431,15 +432,17 @@ void quota_full(struct meta_server *s, uint64_t ino, uint64_t dir, bool only_res
         w->ino = ino;
         HASH_ADD(hh, l->quota->writers, ino, sizeof(w->ino), w);
     }
-    if (w->dir != dir || only_reserved) { /* reservations are recalled as often as they are in the way */
+    /* Reservations are recalled as often as they are in the way. A client that lists its leases after a round has not been asked yet. */
+    if (w->dir != dir || only_reserved || !w->all_open) {
         w->dir = dir;
         w->since = ++s->serial;
     }
     w->used_at = r->used_at = env_now(s->env);
+    w->all_open = release(s, dir);
     /* Writers that compete for the last bytes all give back what they have, or each would keep the others from getting them. */
     if (!r->op && r->began < w->since)
         round_begin(s, r, only_reserved ? 0 : ino);
-    w->settled = r->passed > w->since && release(s, dir);
+    w->settled = r->passed > w->since && w->all_open;
 }
 
 void quota_answer(struct meta_server *s, uint64_t want, struct commit_result *res)
