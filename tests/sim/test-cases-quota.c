@@ -28,6 +28,7 @@ struct play {
     struct scene s;
     struct filler fillers[FILLERS];
     uint64_t dir;
+    uint64_t size; /* of the file that fill_and_close() makes */
     const char *failed;
 };
 
@@ -279,7 +280,7 @@ START_TEST(deleted_and_open)
 }
 END_TEST
 
-/* Fills the quota with a file, and closes it. */
+/* Makes a file below the quota, and closes it. */
 static void fill_and_close(struct actor *a)
 {
     struct play *p = a->arg;
@@ -287,7 +288,7 @@ static void fill_and_close(struct actor *a)
 
     ck_assert_int_eq(a_make(a, p->dir, "closed", S_IFREG | 0644, true), 0);
     ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &file), 0);
-    ck_assert_int_eq(a_write(a, file, "x", 1, LIMIT - 1, false), 0);
+    ck_assert_int_eq(a_write(a, file, "x", 1, p->size - 1, false), 0);
     ck_assert_int_eq(a_fsync(a, file), 0);
     a_release(a, file, a->cl->kills);
     p->s.ended = true;
@@ -310,6 +311,7 @@ START_TEST(deleted_while_cut_off)
     actor_new(&p.s.c->clients[0], set_up, &p);
     ck_assert(scene_wait(&p.s, &p.s.written, 5000));
     set_quota(&p);
+    p.size = LIMIT;
     actor_new(&p.s.c->clients[0], fill_and_close, &p);
     ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
     scene_cut(&p.s, 0, true, true, true);
@@ -322,6 +324,41 @@ START_TEST(deleted_while_cut_off)
     scene_cut(&p.s, 0, true, true, false);
     ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
     ck_assert(!p.fillers[1].full);
+}
+END_TEST
+
+/* The first write has to wait for the other file's reservation, and the second for the news that it is closed. */
+static void grow_twice(struct actor *a)
+{
+    struct play *p = a->arg;
+    struct tc_file *file, *other;
+
+    ck_assert_int_eq(a_make(a, p->dir, "growing", S_IFREG | 0644, true), 0);
+    ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &file), 0);
+    ck_assert_int_eq(a_write(a, file, "x", 1, LIMIT - p->size - 1, false), 0);
+    ck_assert_int_eq(a_fsync(a, file), 0);
+    ck_assert_int_eq(a_lookup(a, p->dir, "closed"), 0);
+    ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_READ, &other), 0);
+    ck_assert_int_eq(a_unlink(a, p->dir, "closed", false), 0);
+    a_release(a, other, a->cl->kills);
+    ck_assert_int_eq(a_write(a, file, "x", 1, LIMIT - 1, false), 0);
+    p->s.ended = true;
+}
+
+/* The round of recalls for a write that has since got its space with a new lease does not count for the next write. */
+START_TEST(refused_twice)
+{
+    static struct play p = {.size = LIMIT / 2};
+
+    ck_assert(scene_start(&p.s, 2, NULL));
+    actor_new(&p.s.c->clients[0], set_up, &p);
+    ck_assert(scene_wait(&p.s, &p.s.written, 5000));
+    set_quota(&p);
+    actor_new(&p.s.c->clients[0], fill_and_close, &p);
+    ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
+    p.s.ended = false;
+    actor_new(&p.s.c->clients[1], grow_twice, &p);
+    ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
 }
 END_TEST
 
@@ -350,7 +387,7 @@ END_TEST
 
 int main(void)
 {
-    const TTest *const tests[] = {to_the_last_byte, deleted_and_open, deleted_while_cut_off, through_deaths};
+    const TTest *const tests[] = {to_the_last_byte, deleted_and_open, deleted_while_cut_off, refused_twice, through_deaths};
 
     return cases_run("quota", tests, ARRAY_SIZE(tests));
 }

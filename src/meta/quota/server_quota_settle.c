@@ -45,6 +45,7 @@ struct quota_round {
 struct quota_writer {
     uint64_t ino, dir;
     uint64_t since; /* the serial number of its first refusal */
+    uint64_t want;  /* the size that it was last refused, or 0 */
     uint64_t used_at;
     bool all_open; /* At its last refusal, some client had a lease on each deleted file, so a round could ask about it. */
     bool settled;
@@ -447,11 +448,16 @@ void quota_full(struct meta_server *s, uint64_t ino, uint64_t dir, bool only_res
 
 void quota_answer(struct meta_server *s, uint64_t want, struct commit_result *res)
 {
-    struct quota_writer *w = want && res->status == 0 ? writer_find(s->lead, res->ino) : NULL;
+    struct quota_writer *w = res->status == 0 ? writer_find(s->lead, res->ino) : NULL;
     uint64_t fits;
 
-    if (!w)
+    if (w && w->want && MAX(res->reach, res->has_attr ? res->attr.reach : 0) >= w->want) {
+        writer_free(s->lead, w); /* It may have got that space with a new lease. A later refusal needs a round of its own. */
         return;
+    }
+    if (!w || !want)
+        return;
+    w->want = want;
     fits = fsm_quota_fits(s->fsm, res->ino);
     res->full = w->settled && want > fits;
     res->fits = res->full ? fits : 0;
