@@ -184,6 +184,9 @@ void excuses_call_ended(struct actor *a, int status)
         o->synced = MIN(o->synced, now);
         o->failed_syncfs += !s->inos[0] && status < 0;
     }
+    /* The error of a descriptor that has failed for good leaves the report to later ones pending (PROTOCOL 3.8). */
+    if ((s->kind == CALL_READS || s->kind == CALL_WRITES) && s->since <= o->ended)
+        return;
     for (size_t k = 0; k < ARRAY_SIZE(s->inos) && reports_loss(status) && !o->causes; k++) {
         uint64_t *reported = &ledger_of(a->c, s->inos[k])->reported[a->cl->index];
 
