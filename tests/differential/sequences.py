@@ -12,6 +12,7 @@ import sys
 import time
 
 import testbed
+import system
 import trees
 from calls import USERS, Process, attempt, digest, outcome
 from delays import Delays
@@ -49,7 +50,8 @@ def read_copy(step, top, cluster):
     if cluster and step['do'] == 'snapshot':
         os.mkdir(copy := '%s/.snapshots/%d' % (source, time.monotonic_ns()))
     elif cluster:
-        cluster.tercet('clone', source, copy := '%s-clone-%d' % (top, time.monotonic_ns()))
+        # A child of this process would close its descriptors, which writes dirty pages back.
+        system.launch(cluster.tercet, 'clone', source, copy := '%s-clone-%d' % (top, time.monotonic_ns()))
     with open(os.path.normpath(os.path.join(copy, step.get('read', ''))), 'rb') as file:
         return digest(file.read())
 
@@ -106,7 +108,8 @@ class Comparison:
 
     def check_coverage(self):
         succeeded = {do for do, result in self.outcomes if result == 'success'}
-        missing = ({do for do, weight in WEIGHTS.items() if weight >= 1} - succeeded) | (COMMON_ERRORS - {result for _, result in self.outcomes})
+        common = {do for do, weight in WEIGHTS.items() if weight >= 1}
+        missing = (common - succeeded) | (COMMON_ERRORS - {result for _, result in self.outcomes})
         print('%d steps, %d combinations of call and errno' % (self.outcomes.total(), len(self.outcomes)))
         assert self.outcomes.total() < COVERAGE_STEPS or not missing, 'never seen: %s' % missing
 
