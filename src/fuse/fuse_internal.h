@@ -259,6 +259,8 @@ void mount_opened(struct tc_mount *m); /* there is a session, and m->root is kno
 void mount_stop(struct tc_mount *m);
 void mount_free(struct tc_mount *m); /* Call it after freeing the env, whose threads may be sending notifications until then. */
 void mount_attr(struct tc_mount *m, const struct attr *a, struct stat *ret_st);
+/* The same without recording the owner as one that the kernel has checked its callers against (guarded_ops.h). */
+void attr_to_stat(const struct attr *a, struct stat *st);
 double mount_timeout(const struct tc_mount *m, uint64_t until); /* seconds left of a right to cache */
 void mount_entry(struct tc_mount *m, const struct tc_entry *e, struct fuse_entry_param *ret_ep);
 

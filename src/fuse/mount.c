@@ -93,6 +93,11 @@ static struct timespec to_timespec(uint64_t ns)
 void mount_attr(struct tc_mount *m, const struct attr *a, struct stat *st)
 {
     guarded_told_owner(m, a);
+    attr_to_stat(a, st);
+}
+
+void attr_to_stat(const struct attr *a, struct stat *st)
+{
     *st = (struct stat){
         .st_ino = a->ino,
         .st_mode = a->mode,

@@ -296,14 +296,14 @@ static struct size_probe *probe_of(fuse_req_t req, struct attr *ret_attr)
 bool size_lookup(fuse_req_t req, const char *name)
 {
     struct tc_mount *m = mount_of(req);
-    struct tc_entry e = {0};
-    struct size_probe *p = probe_of(req, &e.attr);
-    struct fuse_entry_param ep;
+    struct attr attr;
+    struct size_probe *p = probe_of(req, &attr);
+    struct fuse_entry_param ep = {.generation = 1};
 
     if (!p || strcmp(p->name, name) != 0)
         return false;
-    e.ino = p->update->ino;
-    mount_entry(m, &e, &ep);
+    ep.ino = nodeid_of(m, p->update->ino);
+    attr_to_stat(&attr, &ep.attr);
     /* A lookup holds the root directory's lock, so it must not wait for pages. This makes the kernel ignore its attributes. */
     (void)fuse_lowlevel_notify_inval_inode(m->se, ep.ino, -1, 0);
     p->answered = fuse_reply_entry(req, &ep) == 0 || p->answered;
@@ -325,7 +325,7 @@ bool size_getattr(fuse_req_t req, uint64_t ino)
         return false;
     if (!p->truncation && !p->is_dir)
         p->truncation = truncation_begin(p->m, ino, attr.size, tid);
-    mount_attr(p->m, &attr, &st);
+    attr_to_stat(&attr, &st); /* A request that the kernel has checked against the previous owner may still be on its way. */
     fuse_reply_attr(req, &st, 0.0);
     return true;
 }

@@ -136,15 +136,23 @@ def names(there):
     assert os.listdir(there + '/tmp') == ['team']
 
 
+def refusal(change, fd):
+    try:
+        return change(fd)
+    except OSError as error:
+        return error.errno
+
+
 def former_owner(there):
-    """For a descriptor, the kernel checks the owner that it saw last, so only the guard refuses these."""
+    """The guard refuses these until the kernel has the new owner. If that is unmapped, the kernel's own error can be EOVERFLOW."""
     acl = os.getxattr(there + '/dir', ACL)
     for uid, new_owner in (USER, OTHER), (0, UNMAPPED):
         for change in lambda fd: os.chmod(fd, 0o4755), lambda fd: os.chown(fd, -1, uid), lambda fd: os.setxattr(fd, ACL, acl):
             make(there + '/taken', 0o644, USER)
             with open('taken', 'wb') as f:
                 os.chown(there + '/taken', new_owner, new_owner)
-                assert as_member(lambda: fails_with(errno.EPERM, change, f.fileno()), uid)
+                error = as_member(lambda: refusal(change, f.fileno()), uid)
+                assert error == errno.EPERM or (error, new_owner) == (errno.EOVERFLOW, UNMAPPED), (error, uid, new_owner)
             assert facts(there + '/taken') == (new_owner, new_owner, 0o644)
 
 
