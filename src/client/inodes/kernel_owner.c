@@ -62,7 +62,7 @@ void kernel_owner_refresh(struct tc_client *c, struct inode *i)
 
 bool kernel_owner_changes(struct tc_client *c, struct inode *i, void (*done)(void *arg), void *arg)
 {
-    struct inode *dir = done && outside_running(c, i->kernel.dentry_until) ? inode_find(c, i->kernel.dentry_dir) : NULL;
+    struct inode *dir = outside_running(c, i->kernel.dentry_until) ? inode_find(c, i->kernel.dentry_dir) : NULL;
 
     inode_drop_attr(i);
     i->kernel.owner_changing = true;

@@ -9,7 +9,7 @@
 
 #include "client/inodes/inodes.h"
 
-/* The leader has announced a change of the owner or group. Returns true if @done (or NULL) follows when the dentry has expired. */
+/* The leader has announced a change of the owner or group. Returns true if @done follows when the dentry has expired. */
 bool kernel_owner_changes(struct tc_client *c, struct inode *i, void (*done)(void *arg), void *arg);
 /* If @i is open, takes its lease in the background and updates the kernel. This is for a client that may have missed an announcement. */
 void kernel_owner_refresh(struct tc_client *c, struct inode *i);

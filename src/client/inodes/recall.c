@@ -113,7 +113,7 @@ static void recall_simple(struct tc_client *c, struct recall *rc)
         pages = i->kernel_pages; /* it may live on under another name, and be written there */
         i->kernel_pages = false;
     }
-    rc->pending++;
+    rc->pending = 1;
     if (rc->kind == RECALL_ENTRY)
         rc->pending += outside_recall_name(rc, simple_done);
     /* The kernel keeps ACLs with the attributes until told. */
@@ -571,8 +571,10 @@ void recall_deliver(struct tc_client *c, uint64_t term, const struct recall_item
         memcpy(rc->name, it->name.p, it->name.n);
     rc->name[it->name.n] = 0;
     DL_APPEND(i->recall.list, rc);
-    if (it->owner)
-        rc->pending += kernel_owner_changes(c, i, kind == RECALL_ATTR ? simple_done : NULL, rc);
+    if (it->owner && kernel_owner_changes(c, i, purge_done, i)) { /* The recall of the lease follows, and waits for this purge. */
+        i->recall.purge_pending++;
+        inode_pin(i);
+    }
     if (!held && !TC_RULE(RECALL_ANY_ID))
         recall_ack(c, rc);
     else if (ends_lease(rc))

@@ -386,15 +386,13 @@ void lease_recall_x(struct leases *l, struct lease_op *op, uint64_t ino, struct 
     recall_wait(c, op);
 }
 
-void lease_tell_owner(struct leases *l, struct lease_op *op, uint64_t ino, struct lease_session *s, bool of_x, uint64_t gterm,
-                      uint64_t gcount, uint64_t now)
+void lease_tell_owner(struct leases *l, uint64_t ino, struct lease_session *s, bool of_x, uint64_t gterm, uint64_t gcount, uint64_t now)
 {
     struct lease_recall *c = recall_new(l, s, ino, RECALL_ATTR, of_x, now);
 
     c->gterm = gterm;
     c->gcount = gcount;
     c->owner = true;
-    recall_wait(c, op);
 }
 
 struct lease_recall *lease_sole_recall(const struct lease_session *s, uint64_t ino)

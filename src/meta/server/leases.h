@@ -258,10 +258,9 @@ void lease_ask_orphan(struct leases *l, struct lease_ref *r, uint64_t now);
 void lease_ask_open(struct leases *l, struct lease_op *op, struct lease_ref *r, uint64_t now);
 /*
  * Tells a session that the owner or group of @ino is about to change (PROTOCOL 8.2). The grant is its write lease if @of_x is set, and
- * otherwise its reference. @op, which may be NULL, waits for the acknowledgement.
+ * otherwise its reference. Nothing waits for the acknowledgement.
  */
-void lease_tell_owner(struct leases *l, struct lease_op *op, uint64_t ino, struct lease_session *s, bool of_x, uint64_t gterm,
-                      uint64_t gcount, uint64_t now);
+void lease_tell_owner(struct leases *l, uint64_t ino, struct lease_session *s, bool of_x, uint64_t gterm, uint64_t gcount, uint64_t now);
 /* Skips the wait before the first lease_ask_orphan(). Returns false if that was called already. */
 bool lease_hurry_orphan(struct lease_ref *r, uint64_t now);
 /* Wait for the recovery of @ino (lease_recovered). True: it is the first, so recovery has to be begun. */

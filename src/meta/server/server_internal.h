@@ -597,8 +597,8 @@ bool op_admissible(const struct meta_op *op);
 bool op_bypasses(const struct meta_op *op);
 /* Just resolved, or one of its waits has ended: recall what is in its way. op->lease.waits says whether anything is. */
 void op_recall(struct meta_op *op);
-/* Announces the changes of owners in @op (PROTOCOL 8.2). With @waits, it waits for the clients that hold a lease. */
-void op_tell_owners(struct meta_op *op, bool waits);
+/* Announces the changes of owners in @op (PROTOCOL 8.2). This must precede the recall of the leases. */
+void op_tell_owners(struct meta_op *op);
 /*
  * What stands between the committed attributes of @ino and an answer to @session: ask the holder of X, or
  * await size recovery, for @op. True if it has to wait. kind: RECALL_ASK, DOWNGRADE, ALL.

@@ -242,7 +242,7 @@ void mutation_start(struct meta_op *op)
     if (op->refused || op_bypasses(op)) {
         op->refused = op->refused || preconditions_fail(op);
         if (!op->refused)
-            op_tell_owners(op, false);
+            op_tell_owners(op);
         for (unsigned i = 0; i < op->n_inos; i++)
             lease_op_add(&op->lease, op->inos[i], op->mode);
         lease_op_bypass(op->s->lead->leases, &op->lease);

@@ -178,7 +178,7 @@ static void tell_names(struct meta_op *op)
 }
 
 /* A client whose caching window has closed is left out, because it checks all its open files when it returns. */
-static void tell_owner(struct meta_op *op, const struct setattr_req *set, struct lease_op *waiter)
+static void tell_owner(struct meta_op *op, const struct setattr_req *set)
 {
     struct leases *l = op->s->lead->leases;
     uint64_t now = env_now(op->s->env);
@@ -190,27 +190,27 @@ static void tell_owner(struct meta_op *op, const struct setattr_req *set, struct
     if (fsm_lease(op->s->fsm, set->ino, &f) && !f.dead && f.session != op->session)
         writer = lead_session(op->s, f.session);
     if (writer)
-        lease_tell_owner(l, waiter, set->ino, &writer->lease, true, f.gterm, f.gcount, now);
+        lease_tell_owner(l, set->ino, &writer->lease, true, f.gterm, f.gcount, now);
     for (struct lease_ref *r = lease_refs_of(l, set->ino); r; r = r->next) {
         if (r->session->id != op->session && !(writer && r->session == &writer->lease) && now <= r->session->caching_until)
-            lease_tell_owner(l, lease_kinds(r) & LEASE_S ? waiter : NULL, set->ino, r->session, false, r->gterm, r->gcount, now);
+            lease_tell_owner(l, set->ino, r->session, false, r->gterm, r->gcount, now);
     }
     server_turn(op->s);
 }
 
-void op_tell_owners(struct meta_op *op, bool waits)
+void op_tell_owners(struct meta_op *op)
 {
     const struct stream_req *batch = op->type == MSG_STREAM ? op->msg : NULL;
     struct wire_arena arena = {0};
 
     if (op->type == MSG_SETATTR)
-        tell_owner(op, op->msg, waits ? &op->lease : NULL);
+        tell_owner(op, op->msg);
     for (uint32_t k = 0; batch && k < batch->ops.n; k++) {
         const struct stream_op *o = &batch->ops.items[k];
         struct setattr_req set;
 
         if (o->type == MSG_SETATTR && wire_decode(slice_of(o->body.p, o->body.n), &setattr_req_schema, &arena, &set) == 0)
-            tell_owner(op, &set, NULL);
+            tell_owner(op, &set);
     }
     wire_arena_fini(&arena);
 }
@@ -413,7 +413,7 @@ void op_recall(struct meta_op *op)
     if (!op->told && TC_RULE(RECALL)) {
         op->told = true;
         tell_names(op);
-        op_tell_owners(op, true);
+        op_tell_owners(op);
     }
     if (kind->waits)
         kind->waits(op);
