@@ -43,6 +43,7 @@ CASES = {
     'FSYNC_LOG': ('sim/test-cases-resend', 'fsync_waits_for_earlier_operations'),
     'LOSS_ALONE': ('sim/test-cases-resend', 'loss_leaves_other_leases_alone'),
     'RESEND': ('sim/test-cases-resend', 'only_contradicted_operations_are_lost'),
+    'RESEND_LEASE': ('sim/test-cases-resend', 'published_file_has_its_data'),
     'RESEND_RECALL': ('sim/test-cases-resend', 'only_contradicted_operations_are_lost'),
     'CONTRADICTED': ('sim/test-cases-resend', 'only_contradicted_operations_are_lost'),
     'LOSS_DEPENDENTS': ('sim/test-cases-resend', 'only_contradicted_operations_are_lost'),

@@ -102,6 +102,8 @@ static int command_on_inode(struct actor *a, const char *verb, uint64_t ino, cha
         return list(a, ino);
     if (!strcmp(verb, "chmod"))
         return a_chmod(a, ino, (uint32_t)strtoul(arg, NULL, 8));
+    if (!strcmp(verb, "truncate"))
+        return a_truncate(a, ino, 0);
     if (!strcmp(verb, "utimes"))
         return a_utimes(a, ino, MTIME);
     ck_assert_str_eq(verb, "ln");
@@ -126,6 +128,10 @@ static int command(struct actor *a, const char *verb, char *name, char *arg)
 
         return a_rename(a, dir, name, to, arg, 0);
     }
+    while (!strcmp(verb, "await") && a_lookup(a, dir, name) == -TC_E_NOENT)
+        actor_sleep(a, NS_PER_MS / 10);
+    if (!strcmp(verb, "await"))
+        return list(a, dir);
     r = name[0] ? a_lookup(a, dir, name) : 0;
     return r < 0 ? r : command_on_inode(a, verb, name[0] ? a->ino : dir, arg);
 }
@@ -321,6 +327,80 @@ START_TEST(contradiction_follows_a_move)
 }
 END_TEST
 
+/* The file's create is pending, or its write lease is revoked. A consumer reads it as soon as it has its final name. */
+START_TEST(published_file_has_its_data)
+{
+    for (unsigned k = 0; k < 4; k++) {
+        struct scene s = {0};
+
+        begin(&s, NONE);
+        cut_off(&s, k % 2 ? "put s/t n; mv s/t s/n" : "put a n; mv a s/n");
+        ck_assert_int_eq(script_run(&s, OTHER, "ls; ls s"), 0);
+        if (k / 2)
+            take_over(&s);
+        script_start(&s, OTHER, "await s/n");
+        reconnect(&s);
+        ck_assert(s.ended);
+        ck_assert_str_eq(run.listing, "n=n");
+        cluster_free(s.c);
+    }
+}
+END_TEST
+
+START_TEST(resending_needs_no_storage_node)
+{
+    struct scene s = {0};
+
+    begin(&s, NONE);
+    cut_off(&s, "chmod a 600; excl n; chmod n 600; mkdir s/t");
+    store_kill(&s.c->stores[0]);
+    store_kill(&s.c->stores[1]);
+    script_start(&s, OTHER, "ls"); /* It waits for the recovery of the first file's size. */
+    scene_run(&s, 4000);
+    reconnect(&s);
+    ck_assert_uint_eq(writeback_losses(s.c->clients[HOLDER].tc), 0);
+}
+END_TEST
+
+static void keep_open(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(a_lookup(a, s->ino, "a"), 0);
+    s->n = a->ino;
+    ck_assert_int_eq(a_open(a, s->n, TC_OPEN_READ, &s->f), 0);
+}
+
+static void chmod_by_number(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(a_chmod(a, s->n, 0600), 0);
+}
+
+/* The other client still refers to the file after it has been moved into a directory whose delegation was not revoked. */
+START_TEST(moved_file_can_still_be_contradicted)
+{
+    struct scene s = {0};
+    const struct link *link;
+    uint64_t settled;
+
+    begin_without_write_leases(&s);
+    link = &s.c->clients[HOLDER].tc->link;
+    settled = link->settled;
+    cut_off(&s, "mv a s/a; mkdir l; chmod s/a 666");
+    actor_new(&s.c->clients[OTHER], keep_open, &s);
+    scene_run(&s, 3000);
+    s.holds[0] = (struct hold){MSG_STREAM, WIRE_REQUEST, NULL, 500 * NS_PER_MS, 1000};
+    scene_cut(&s, HOLDER, true, true, false);
+    while (link->settled == settled)
+        scene_run(&s, 1);
+    actor_new(&s.c->clients[OTHER], chmod_by_number, &s);
+    reconnect(&s);
+    listing_is(&s, "ls s", "a=a:600");
+}
+END_TEST
+
 /* One commit verifies all the write leases after the outage, and follows the operation that is lost. */
 START_TEST(loss_leaves_other_leases_alone)
 {
@@ -427,7 +507,8 @@ int main(void)
 {
     const TTest *const tests[] = {only_contradicted_operations_are_lost, lost_chmod_is_reported, loss_leaves_other_leases_alone,
                                   waiting_deletion_fails, evicted_client_resends_nothing, next_session_reports_the_loss, busy_directory,
-                                  contradiction_follows_a_move, fsync_waits_for_earlier_operations};
+                                  contradiction_follows_a_move, published_file_has_its_data, resending_needs_no_storage_node,
+                                  moved_file_can_still_be_contradicted, fsync_waits_for_earlier_operations};
 
     return cases_run("resend", tests, ARRAY_SIZE(tests));
 }

@@ -34,6 +34,8 @@
 #define TURN_GATHER_NS (15 * NS_PER_MS) /* The batch that ends a turn should not have to wait for an earlier one. */
 #define EARLY_BYTES (256u << 10) /* If a create is lost, this much of its file may remain on the storage nodes until their next scrub. */
 #define REFUSED_NS (10 * NS_PER_S) /* the pause before servers that have rejected a batch are tried again */
+#define REACQUIRE_NS (5 * NS_PER_S) /* the longest that the log waits for write leases, while other clients may be waiting for it */
+#define REACQUIRE_POLL_NS (5 * NS_PER_MS)
 #define LOG_RESERVE (64u << 10) /* bytes that are reserved for END operations */
 
 static_assert(WRITEBACK_QUEUED_MAX <= STREAM_OPS_MAX, "a credit covers two batches (PROTOCOL 15.5)");
@@ -429,6 +431,12 @@ static void record_settle(struct tc_client *c, const struct writeback_record *r,
     }
 }
 
+/* Whether @i, which may be NULL, has buffered data under a write lease that is or may be lost, and is known to the leader. */
+static bool lease_is_recovering(const struct inode *i)
+{
+    return i && !i->making && (i->saved || (i->x && i->x->doubt && inode_unsaved(i)));
+}
+
 static unsigned records_count(const struct writeback *s, uint64_t from)
 {
     const struct writeback_record *r;
@@ -466,6 +474,10 @@ static void batch_settle(struct tc_client *c, const struct stream_res *res)
             writeback_lose_dependents(c, at, status);
         at = !res->resumes ? s->log->to : status != -TC_E_AGAIN ? at + record_at(s, at)->size : at;
         s->n_behind = records_count(s, at);
+        if (status == -TC_E_AGAIN && s->resend_incarnation != c->link.incarnation) {
+            s->resend_incarnation = c->link.incarnation;
+            s->reacquire_until = env_now(c->env) + REACQUIRE_NS;
+        }
         s->awaited = s->log->next - 1;
     }
     r = writeback_record_next(s, &at, s->log->to);
@@ -509,12 +521,26 @@ static void writeback_done(struct rpc *r, int status, const void *res)
 
 /* ---- sending ------------------------------------------------------------------------------------------------ */
 
+/* A resent operation must not publish a file whose buffered data readers would miss, because its write lease is gone (PROTOCOL 11.9). */
+static bool record_awaits_lease(struct writeback *s, const struct writeback_record *r)
+{
+    for (unsigned k = 0; k < WRITEBACK_TOUCHED && r->touched[k] && !s->again && env_now(s->c->env) < s->reacquire_until; k++) {
+        const struct inode *i = inode_find(s->c, r->touched[k]);
+
+        if (lease_is_recovering(i) && TC_RULE(RESEND_LEASE)) {
+            env_timer_set(s->c->env, &s->timer, env_now(s->c->env) + REACQUIRE_POLL_NS);
+            return true;
+        }
+    }
+    return false;
+}
+
 static void writeback_send(struct env_task *t)
 {
     struct writeback *s = container_of(t, struct writeback, task);
     struct tc_client *c = s->c;
     struct stream_req req = {.n = s->log->n + 1, .first = s->log->next, .want_inos = s->want_inos, .ops = {s->ops, 0},
-                             .resends = true, .lost_to = s->lost_to};
+                             .resends = c->link.incarnation, .lost_to = s->lost_to};
     struct writeback_record *r;
     uint64_t at = s->log->from, to;
 
@@ -527,11 +553,11 @@ static void writeback_send(struct env_task *t)
     for (; req.ops.n < STREAM_OPS_MAX && (r = writeback_record_next(s, &at, to)); at += r->size) {
         if (req.ops.n == 0)
             req.first = r->number;
-        if (r->number != req.first + req.ops.n) /* A batch has consecutive numbers, and the operation before this one was lost. */
+        if (r->number != req.first + req.ops.n || record_awaits_lease(s, r)) /* A gap is left by an operation that was lost. */
             break;
         s->ops[req.ops.n++] = (struct stream_op){.type = r->type, .time = r->time, .ino = r->ino, .body = {r->body, (uint32_t)r->len}};
     }
-    if (req.ops.n == 0 && !s->want_inos && !s->tell && !s->again)
+    if (req.ops.n == 0 && (at < to || (!s->want_inos && !s->tell && !s->again)))
         return;
     if (s->kept)
         takeover_mem_need_version(c->link.keep, TAKEOVER_MEM_VERSION_NAMES);
@@ -562,6 +588,7 @@ void writeback_session_ended(struct tc_client *c)
     s->log->next = 1;
     s->n_behind = 0;
     s->want_inos = s->again = false;
+    s->resend_incarnation = 0;
     s->tell = s->report.n > 0;
     c->link.settled = s->lost_to = s->awaited = s->spent_index = s->first_epoch = 0;
     waitq_wake(&s->settled_wq);
@@ -577,12 +604,17 @@ static uint64_t op_of(struct tc_client *c, uint64_t ino)
     return i ? i->op : 0;
 }
 
+/* The requests that verify or reacquire a lease overtake the log, which may be waiting for them. */
 static uint64_t op_of_items(struct tc_client *c, const struct commit_req *req)
 {
     uint64_t op = 0;
 
-    for (uint32_t k = 0; k < req->items.n; k++)
-        op = MAX(op, op_of(c, req->items.items[k].ino));
+    for (uint32_t k = 0; k < req->items.n; k++) {
+        const struct commit_item *it = &req->items.items[k];
+
+        if (it->action != COMMIT_KEEP || it->recall || !lease_is_recovering(inode_find(c, it->ino)))
+            op = MAX(op, op_of(c, it->ino));
+    }
     return op;
 }
 
@@ -605,7 +637,7 @@ static uint64_t follow(struct tc_client *c, enum ns_follows follows, uint64_t in
         return ((const struct setattr_req *)req)->mask & SET_SIZE ? op_of(c, ino) : last;
     case NS_AFTER_LEASE:
         i = inode_find(c, ino);
-        return i && S_ISDIR(i->attr.mode) ? last : op_of(c, ino);
+        return i && S_ISDIR(i->attr.mode) ? last : lease_is_recovering(i) ? 0 : op_of(c, ino);
     case NS_AFTER_CLONE:
         return MAX(op_of(c, ino), op_of(c, ((const struct clone_req *)req)->from));
     case NS_AFTER_COMMIT:

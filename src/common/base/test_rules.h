@@ -214,6 +214,7 @@
     X(LOSS_ALONE, "11.4: a request that follows a lost operation and deletes nothing is sent again (off: it fails)") \
     X(RESEND, "11.9: an operation whose lease was revoked is applied unless it was contradicted (off: it is lost)") \
     X(CONTRADICTED, "11.9: the changes of other clients contradict a resent operation (off: they are not recorded)") \
+    X(RESEND_LEASE, "11.9: a file's write lease is reacquired before its operations are resent (off: afterwards)") \
     X(RESEND_RECALL, "11.9: read leases are recalled before a resent operation is applied (off: they stay)") \
     X(LOSS_DEPENDENTS, "11.9: a loss takes dependent operations and later deletions with it (off: they are resent)") \
     X(STREAM_AFTER, "11.4: a request is applied behind what its stream had answered before (off: at once)") \

@@ -752,7 +752,7 @@ WIRE_DECLARE(lost_op, LOST_OP)
     F(boolean, want_inos, 3, false) /* another range of inode numbers, if less than half is left */ \
     L(stream_op, ops, 4, false)                                                                \
     F(u64, first, 5, false)  /* number of its first operation; the session counts them from 1 */ \
-    F(boolean, resends, 6, false) /* The client understands `resumes` (PROTOCOL 11.9). */ \
+    F(u32, resends, 6, false)     /* the incarnation in which it was formed, if the client understands `resumes` (PROTOCOL 11.9) */ \
     F(u64, lost_to, 7, false)     /* The operations below this number were acknowledged before the client learned of its last loss. */ \
     L(lost_op, lost, 8, false) F(u64, n_lost, 9, false) /* for an event: the first of the losses since its last report, and their number */
 WIRE_DECLARE(stream_req, STREAM_REQ)

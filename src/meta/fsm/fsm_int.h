@@ -511,7 +511,6 @@ TC_MUST_CHECK int expect_check(const struct fsm *f, const struct expected *e, co
 int lease_check(const struct fsm *f, const struct inode *in, uint64_t session);
 bool lease_own(const struct fsm *f, const struct inode *in, uint64_t session);
 void lease_grant(struct fsm *f, struct inode *in, uint64_t session);
-void lease_grant_revoked(struct fsm *f, struct inode *in, struct session *s, uint64_t reach); /* It ends at once, as unclean. */
 /* No block of @in is of a higher generation. */
 static inline uint32_t inode_gen(const struct fsm *f, const struct inode *in)
 {

@@ -36,6 +36,8 @@ bool lease_own(const struct fsm *f, const struct inode *in, uint64_t session)
 
 int lease_check(const struct fsm *f, const struct inode *in, uint64_t session)
 {
+    if (f->resent && in->lease.session == session) /* The log must not wait for a size recovery, which needs the storage nodes. */
+        return 0;
     return lease_held(f, in) && !lease_own(f, in, session) ? -TC_E_LEASE_CONFLICT : 0;
 }
 
@@ -357,13 +359,6 @@ static void commit_end(struct fsm *f, struct inode *in, struct session *s,
     lease_end(f, in);
 }
 
-void lease_grant_revoked(struct fsm *f, struct inode *in, struct session *s, uint64_t reach)
-{
-    lease_grant(f, in, s->id);
-    in->lease.reach = reach;
-    commit_end(f, in, s, &(struct commit_item){.action = COMMIT_RELEASE_KEEP_O, .data_state = DATA_UNCLEAN}, &(struct commit_result){0});
-}
-
 static int commit_one(struct fsm *f, struct session *s, const struct commit_item *it,
                       struct commit_result *res)
 {
@@ -432,9 +427,14 @@ int op_commit(struct fsm *f, const struct commit_req *req)
     }
     if (fence)
         session_fence(f, s); /* one map epoch for all of them */
-    for (uint32_t i = 0; i < req->items.n && req->ctx.seq == 0; i++) { /* Only the leader's own commits have no number. */
-        if (res.items.items[i].status == 0)
-            revoked_mark(f, fsm_inode_get(f, req->items.items[i].ino), s, req->items.items[i].gcount);
+    for (uint32_t i = 0; i < req->items.n; i++) {
+        const struct commit_item *it = &req->items.items[i];
+        struct inode *in = res.items.items[i].status == 0 && it->action != COMMIT_KEEP ? fsm_inode_get(f, it->ino) : NULL;
+
+        if (in && req->ctx.seq == 0) /* Only the leader's own commits have no number. */
+            revoked_mark(f, in, s, it->gcount);
+        else if (in && in->revoked_session == s->id && S_ISREG(in->mode)) /* This commit has followed all operations on the file. */
+            revoked_forget(f, in);
     }
     fsm_reply(f, &commit_res_schema, &res);
     return 0;

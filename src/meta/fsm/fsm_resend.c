@@ -46,7 +46,8 @@ void revoked_mark(struct fsm *f, struct inode *in, const struct session *s, uint
 {
     if (fsm_level(f) < LEVEL_POSIX)
         return;
-    changes_set(f, in, 0);
+    /* A file's lease can be reacquired and revoked again while older operations are still pending. */
+    changes_set(f, in, in->revoked_session == s->id && S_ISREG(in->mode) ? in->revoked_changes : 0);
     in->revoked_session = s->id;
     in->revoked_incarnation = s->incarnation;
     in->revoked_grant = f->change_base + gcount;
@@ -277,23 +278,45 @@ int resend_check(struct fsm *f, const struct stream_req *batch, uint32_t type, c
         return 0;
     if (!is_first || !(f->expected & BATCH_RECALLED))
         return -TC_E_AGAIN;
+    f->resent = v.incarnation;
     for (unsigned k = 0; k < v.n_inos; k++) { /* A grant may have been in the log ahead of this entry. */
         if (lease_check(f, fsm_inode_get(f, v.inos[k]), v.s->id) < 0)
             return -TC_E_AGAIN;
     }
-    f->resent = v.incarnation;
     return 0;
 }
 
-/* The creator may already have stored blocks of a file (PROTOCOL 11.10), so its size has to be recovered. */
-void resend_made(struct fsm *f, struct inode *in, struct session *s, const struct make_req *req, uint64_t time)
+/* The file keeps the size reservation that its creator has assumed, even if a quota would no longer grant that. */
+static void made(struct fsm *f, const struct session *s, const struct stream_op *op, const struct make_req *req)
 {
-    if (time)
-        in->atime = in->mtime = MIN(time, f->now);
-    if (S_ISREG(in->mode))
-        lease_grant_revoked(f, in, s, req->reach ? MIN(req->reach, FSM_REACH_MIN) : FSM_REACH_MIN);
-    if (S_ISREG(in->mode) || S_ISDIR(in->mode))
+    struct inode *in = fsm_inode_get(f, op->ino);
+
+    if (op->time)
+        in->atime = in->mtime = MIN(op->time, f->now);
+    if (in->has_lease)
+        in->lease.reach = req->reach ? MIN(req->reach, FSM_REACH_MIN) : FSM_REACH_MIN;
+    if (S_ISDIR(in->mode))
         revoked_mark(f, in, s, f->index);
+}
+
+/* Other clients may refer to the inode, although its new directory can still be delegated to the sender. */
+static void moved(struct fsm *f, const struct session *s, const struct rename_req *req)
+{
+    struct dslot slot;
+    struct inode *in = dslot_find(f, req->new_parent, req->new_name, &slot) == 0 && slot.found ? fsm_inode_get(f, slot.ino) : NULL;
+
+    if (in && req->parent != req->new_parent && !revoked_from(f, in, s)) {
+        revoked_forget(f, in);
+        revoked_mark(f, in, s, f->index);
+    }
+}
+
+void resend_done(struct fsm *f, const struct session *s, const struct stream_op *op, const void *req)
+{
+    if (op->type == MSG_MAKE)
+        made(f, s, op, req);
+    else if (op->type == MSG_RENAME)
+        moved(f, s, req);
 }
 
 unsigned fsm_resend_recalls(struct fsm *f, const struct stream_req *req, uint64_t ret[RESEND_INOS])
@@ -302,7 +325,7 @@ unsigned fsm_resend_recalls(struct fsm *f, const struct stream_req *req, uint64_
     struct wire_arena arena = {0};
     struct verdict v = {0};
 
-    if (!s || s->incarnation == 1 || !req->resends || req->ops.n == 0)
+    if (!s || s->incarnation == 1 || req->resends < s->incarnation || req->ops.n == 0)
         return 0;
     inode_cache_trim(f);
 #define JUDGE(message, request, ...) \

@@ -40,5 +40,4 @@ bool revoked_from(const struct fsm *f, const struct inode *in, const struct sess
  * it returns AGAIN until the leader has recalled the conflicting leases, and then 0 with f->resent set, which the caller clears.
  */
 TC_MUST_CHECK int resend_check(struct fsm *f, const struct stream_req *batch, uint32_t type, const void *req, bool is_first);
-/* A resent create has made @in, which gets the lease that its creator has assumed, but already revoked. */
-void resend_made(struct fsm *f, struct inode *in, struct session *s, const struct make_req *req, uint64_t time);
+void resend_done(struct fsm *f, const struct session *s, const struct stream_op *op, const void *req); /* It has been applied. */

@@ -139,7 +139,7 @@ static int admit_make(struct fsm *f, const struct session *s, const struct strea
         return r;
     if (!in_range(&s->stream, 0, op->ino) && !in_range(&s->stream, 1, op->ino))
         return -TC_E_INVAL;
-    if (f->resent) /* See resend_made(). */
+    if (f->resent && S_ISDIR(m->mode)) /* A delegation could need a quota credit, so it begins as revoked. */
         m->want = 0;
     m->excl = true; /* the sender has reported a new inode, so an existing one will not do */
     return m->share || (ino_share(op->ino) != ino_share(m->parent) && TC_RULE(SHARE_MADE)) ? -TC_E_INVAL : 0;
@@ -214,8 +214,8 @@ static int operate(struct fsm *f, struct session *s, const struct stream_req *re
             r = admit_##name(f, s, op, &m); \
         if (r == 0) \
             r = op_##name(f, &m, op); \
-        if (r == 0 && f->resent && op->type == MSG_MAKE) \
-            resend_made(f, fsm_inode_get(f, op->ino), s, (const void *)&m, op->time); \
+        if (r == 0 && f->resent) \
+            resend_done(f, s, op, &m); \
         f->resent = 0; \
         return r; \
     }

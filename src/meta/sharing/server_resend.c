@@ -31,16 +31,19 @@ bool resend_begin(struct meta_op *op)
     return true;
 }
 
+static bool is_held_by_another(const struct meta_op *op, uint64_t ino, struct fsm_lease *ret_lease)
+{
+    return fsm_lease(op->s->fsm, ino, ret_lease) && ret_lease->session != op->session;
+}
+
 /* Whether another session holds the write lease on @ino, and its own log is waiting here, so that the two could wait for each other. */
 static bool holder_is_resending(const struct meta_op *op, uint64_t ino)
 {
-    const struct meta_session *x;
     struct fsm_lease lease;
 
-    if (!fsm_lease(op->s->fsm, ino, &lease) || lease.dead || lease.session == op->session)
+    if (!is_held_by_another(op, ino, &lease) || lease.dead)
         return false;
-    x = lead_session(op->s, lease.session);
-    for (const struct meta_op *other = x ? op->s->lead->ops : NULL; other; other = other->next) {
+    for (const struct meta_op *other = op->s->lead->ops; other; other = other->next) {
         if (other->batch_flags && other->session == lease.session && other->lease.waits)
             return true;
     }
@@ -63,7 +66,8 @@ void resend_ready(struct meta_op *op)
     for (unsigned k = 0; k < op->n_inos && !(op->batch_flags & BATCH_DEADLOCK); k++) {
         if (!op->told && TC_RULE(RESEND_RECALL))
             lease_recall_s(s->lead->leases, &op->lease, op->inos[k], op->session, RECALL_ALL, wire_str_of(""), env_now(s->env));
-        (void)op_wait_x(op, op->inos[k], RECALL_ALL);
+        if (is_held_by_another(op, op->inos[k], &(struct fsm_lease){0}))
+            (void)op_wait_x(op, op->inos[k], RECALL_ALL);
     }
     op->told = true;
     if (op->lease.waits)
