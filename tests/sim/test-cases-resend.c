@@ -132,6 +132,7 @@ static int command(struct actor *a, const char *verb, char *name, char *arg)
         actor_sleep(a, NS_PER_MS / 10);
     if (!strcmp(verb, "await"))
         return list(a, dir);
+    name += !strcmp(name, ".");
     r = name[0] ? a_lookup(a, dir, name) : 0;
     return r < 0 ? r : command_on_inode(a, verb, name[0] ? a->ino : dir, arg);
 }
@@ -256,6 +257,7 @@ static const struct story {
     {"mv a x; mv b a; mv x y; mkdir t", "save x z", "a=a b=b c=c s/ t/ x=z", "rename of /d/a, rename of /d/b, rename of /d/x"},
     {"put copy a; rm a; mv b c", "save copy z", "a=a b=b c=c copy=z s/", "create of /d/copy, delete of /d/a, rename of /d/b"},
     {"put s/n n; rm s/n; chmod a 600", "chmod s 700", "a=a:600 b=b c=c s/:700", "create of /d/s/n, delete of /d/s/n"},
+    {"put t n; mv a a~; mv t a", "excl t; rm t", UNCHANGED, "create of /d/t, rename of /d/a, rename of /d/t"},
     {"rmdir s", "excl s/n", UNCHANGED, "delete of /d/s"},
 };
 
@@ -401,6 +403,37 @@ START_TEST(moved_file_can_still_be_contradicted)
 }
 END_TEST
 
+/* The call begins during the outage, and would destroy the only copy. */
+START_TEST(waiting_truncation_fails)
+{
+    for (unsigned k = 0; k < 2; k++) {
+        struct scene s = {0};
+
+        begin(&s, NONE);
+        cut_off(&s, k ? "mv a x" : "put x a");
+        ck_assert_int_eq(script_run(&s, OTHER, "excl x"), 0);
+        script_start(&s, HOLDER, "truncate a");
+        scene_run(&s, 500);
+        reconnect(&s);
+        ck_assert(s.ended && run.status == -TC_E_IO);
+        listing_is(&s, "ls", "a=a b=b c=c s/ x=-");
+        cluster_free(s.c);
+    }
+}
+END_TEST
+
+START_TEST(secret_is_lost_with_its_protection)
+{
+    struct scene s = {0};
+
+    begin(&s, NONE);
+    cut_off(&s, "chmod . 700; put s/secret x");
+    ck_assert_int_eq(script_run(&s, OTHER, "utimes ."), 0);
+    reconnect(&s);
+    listing_is(&s, "ls s", "");
+}
+END_TEST
+
 /* One commit verifies all the write leases after the outage, and follows the operation that is lost. */
 START_TEST(loss_leaves_other_leases_alone)
 {
@@ -508,7 +541,8 @@ int main(void)
     const TTest *const tests[] = {only_contradicted_operations_are_lost, lost_chmod_is_reported, loss_leaves_other_leases_alone,
                                   waiting_deletion_fails, evicted_client_resends_nothing, next_session_reports_the_loss, busy_directory,
                                   contradiction_follows_a_move, published_file_has_its_data, resending_needs_no_storage_node,
-                                  moved_file_can_still_be_contradicted, fsync_waits_for_earlier_operations};
+                                  moved_file_can_still_be_contradicted, waiting_truncation_fails, secret_is_lost_with_its_protection,
+                                  fsync_waits_for_earlier_operations};
 
     return cases_run("resend", tests, ARRAY_SIZE(tests));
 }

@@ -483,13 +483,18 @@ static bool is_refused_needlessly(const struct rpc *r, int status)
     return status == -TC_E_FENCED && r->after && !r->behind_lost && TC_RULE(LOSS_ALONE);
 }
 
+static bool is_truncation(const struct rpc *r)
+{
+    return r->type == MSG_SETATTR && (((const struct setattr_req *)r->req)->mask & SET_SIZE);
+}
+
 void rpc_operation_lost(struct link *l, uint64_t op)
 {
     struct rpc *const lists[] = {l->inflight, l->rpc_queue};
 
     for (unsigned k = 0; k < ARRAY_SIZE(lists); k++) {
         for (struct rpc *r = lists[k]; r; r = r->next)
-            r->behind_lost = r->behind_lost || (r->after >= op && ns_op_has(r->type, NS_DELETES));
+            r->behind_lost = r->behind_lost || (r->after >= op && (ns_op_has(r->type, NS_DELETES) || is_truncation(r)));
     }
 }
 

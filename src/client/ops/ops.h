@@ -107,7 +107,7 @@ void change_ask(struct tc_client *c, uint16_t type, const struct wire_schema *sc
  * snapshot or after lost operations.
  */
 bool change_waits(struct tc_call *call, struct inode *d, struct inode *d2);
-bool attr_change_waits(struct tc_call *call); /* The same before a change of the attributes of call->ino, other than its size. */
+bool attr_change_waits(struct tc_call *call); /* The same before a change of the attributes or the size of call->ino. */
 
 /* ---- delegation_request.c ---- */
 

@@ -262,8 +262,9 @@ static void setattr_tick(struct tc_call *call)
 
     if (s->sent || file_refuses(call) || reservation_reply_waits(call, &s->reach, s->set.size))
         return;
-    if (s->set.mask & SET_SIZE ? change_waits(call, NULL, NULL)
-                               : lost_lock_refuses(call) || attr_change_waits(call) || bulk_setattr_waits(call, i))
+    if (s->undoes ? change_waits(call, NULL, NULL) : attr_change_waits(call)) /* No application would see the error of an undo. */
+        return;
+    if (!(s->set.mask & SET_SIZE) && (lost_lock_refuses(call) || bulk_setattr_waits(call, i)))
         return;
     if (s->undoes && undo_waits(s))
         return;

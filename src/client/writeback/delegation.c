@@ -134,6 +134,7 @@ void delegation_end_all(struct tc_client *c)
 
     if (!c->writeback)
         return;
+    c->writeback->doubt_to = writeback_next_op(c);
     DL_FOREACH2(c->writeback->ending, d, delegation.next)
     d->delegation.doubt = true;
     DL_FOREACH_SAFE2(c->writeback->own, d, tmp, delegation.next)

@@ -510,5 +510,6 @@ bool change_waits(struct tc_call *call, struct inode *d, struct inode *d2)
         call_finish(call, -TC_E_NOTCONN);
         return true;
     }
-    return was_lost(call, d) || was_lost(call, d2) || writeback_full(call) || delegation_wait(call, d) || delegation_wait(call, d2);
+    return writeback_in_doubt(call) || was_lost(call, d) || was_lost(call, d2) || writeback_full(call) || delegation_wait(call, d) ||
+           delegation_wait(call, d2);
 }

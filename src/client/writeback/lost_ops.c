@@ -192,9 +192,10 @@ void writeback_lose(struct tc_client *c, uint64_t from, int status)
 
 /* ---- the operations that depend on a lost one ---- */
 
-struct lost_record {
+struct pending_op {
     struct writeback_record *r;
     struct ns_operands operands;
+    bool lost;
 };
 
 static bool is_directory_of(const struct ns_operands *o, uint64_t ino)
@@ -203,7 +204,7 @@ static bool is_directory_of(const struct ns_operands *o, uint64_t ino)
 }
 
 /* Whether it takes a name from an inode that does not get another. */
-static bool deletes(const struct lost_record *op)
+static bool deletes(const struct pending_op *op)
 {
     unsigned inodes = 0;
 
@@ -212,40 +213,75 @@ static bool deletes(const struct lost_record *op)
     return op->r->type == MSG_UNLINK || (op->r->type == MSG_RENAME && inodes > 1);
 }
 
-/* A program may delete a file because it has just made a copy, so a deletion depends on every earlier operation that adds a name. */
-static bool depends_on(const struct lost_record *op, const struct lost_record *lost)
+/* Returns false only if the cached ancestors of @dir show that it is outside the directory @top. */
+static bool may_be_below(struct tc_client *c, uint64_t dir, uint64_t top)
 {
+    for (unsigned up = 0; up < BULK_DEPTH_MAX && dir != top; up++) {
+        const struct inode *d = inode_find(c, dir);
+
+        if (dir == c->link.root)
+            return false;
+        dir = d ? d->attr.parent : 0;
+    }
+    return true;
+}
+
+/* Whether @op adds a name below a directory whose mode or owner @lost would have changed, perhaps to protect it. */
+static bool relies_on_permissions(struct tc_client *c, const struct pending_op *op, const struct pending_op *lost)
+{
+    const struct inode *top = lost->r->type == MSG_SETATTR ? inode_find(c, lost->operands.ino) : NULL;
+
+    return top && (S_ISDIR(top->attr.mode) || !top->attr.mode) && op->operands.n_names > 0 && op->r->type != MSG_UNLINK &&
+           may_be_below(c, op->operands.names[op->operands.n_names - 1].dir, top->ino);
+}
+
+static bool depends_on(struct tc_client *c, const struct pending_op *op, const struct pending_op *lost)
+{
+    const bool adds_name = lost->r->type != MSG_UNLINK && lost->r->type != MSG_SETATTR;
+
+    if (op < lost) /* It would only have made way for the lost one, as when an editor renames the old file. */
+        return adds_name && ns_op_has(op->r->type, NS_TAKES_NAME) && op->operands.n_names > 0 &&
+               ns_names_overlap(&(struct ns_operands){.n_names = 1, .names = {op->operands.names[0]}}, &lost->operands);
     for (unsigned i = 0; i < WRITEBACK_TOUCHED && lost->r->touched[i]; i++) {
         for (unsigned k = 0; k < WRITEBACK_TOUCHED; k++) {
             if (op->r->touched[k] == lost->r->touched[i] && !is_directory_of(&lost->operands, lost->r->touched[i]))
                 return true;
         }
     }
-    return ns_names_overlap(&op->operands, &lost->operands) ||
-           (deletes(op) && lost->r->type != MSG_UNLINK && lost->r->type != MSG_SETATTR);
+    /* A program may delete a file because it has just made a copy. */
+    return ns_names_overlap(&op->operands, &lost->operands) || (adds_name && deletes(op)) || relies_on_permissions(c, op, lost);
 }
 
 void writeback_lose_dependents(struct tc_client *c, uint64_t from, int status)
 {
     struct writeback *s = c->writeback;
-    struct lost_record *lost = tc_calloc(s->log->next - c->link.settled, sizeof(*lost));
+    struct pending_op *ops = tc_calloc(s->log->next - c->link.settled, sizeof(*ops));
+    unsigned *found = tc_calloc(s->log->next - c->link.settled, sizeof(*found)), n = 0, n_lost = 1;
     struct writeback_record *r;
-    unsigned n = 0;
 
     for (; (r = writeback_record_next(s, &from, s->log->to)); from += r->size) {
-        bool is_lost = n == 0;
-
-        lost[n] = (struct lost_record){r, record_operands(r)};
-        for (unsigned k = 0; k < n && !is_lost && r->type != STREAM_OP_END && TC_RULE(LOSS_DEPENDENTS); k++)
-            is_lost = depends_on(&lost[n], &lost[k]);
-        if (is_lost)
-            record_lose(c, lost[n++].r);
+        if (r->type != STREAM_OP_END || n == 0)
+            ops[n++] = (struct pending_op){.r = r, .operands = record_operands(r)};
     }
     ASSERT(n > 0);
-    loss_announce(c, lost[0].r, n, status);
-    while (--n > 0) /* In this order, a daemon that takes over in between finds the remaining ones again. */
-        lost[n].r->type = 0;
-    free(lost);
+    ops[0].lost = true;
+    for (unsigned i = 0; i < n_lost && TC_RULE(LOSS_DEPENDENTS); i++) {
+        for (unsigned k = 0; k < n; k++) {
+            if (!ops[k].lost && depends_on(c, &ops[k], &ops[found[i]])) {
+                ops[k].lost = true;
+                found[n_lost++] = k;
+            }
+        }
+    }
+    for (unsigned k = 0; k < n; k++) {
+        if (ops[k].lost)
+            record_lose(c, ops[k].r);
+    }
+    loss_announce(c, ops[0].r, n_lost, status);
+    while (--n_lost > 0) /* In this order, a daemon that takes over in between finds the remaining ones again. */
+        ops[found[n_lost]].r->type = 0;
+    free(found);
+    free(ops);
     delegation_end_all(c);
 }
 

@@ -52,6 +52,8 @@ static inline bool writeback_pending(const struct tc_client *c, const struct ino
 }
 /* Returns true if operation @op is not settled yet, in which case @call has been queued to wait for it. */
 bool writeback_wait(struct tc_call *call, uint64_t op);
+/* The same while an outage may have cost the client pending operations, on whose success the caller may rely. */
+bool writeback_in_doubt(struct tc_call *call);
 bool writeback_idle(const struct tc_client *c); /* whether the log is empty and no batch is in flight */
 uint64_t writeback_losses(const struct tc_client *c); /* counts the operations that were acknowledged but never applied */
 /* Whether the lookup may overtake the pending operations on its directory, because they only delete other names (PROTOCOL 11.4). */

@@ -67,6 +67,7 @@ struct writeback { // NOLINT(clang-analyzer-optin.performance.Padding): there is
     struct pending_loss lost; /* The next fsync reports this. */
     uint32_t resend_incarnation; /* in which the leader last handed an operation back for resending */
     uint64_t reacquire_until;    /* Until then, such operations wait for the write leases of their files. */
+    uint64_t doubt_to; /* The operations below this number may rely on a lease that was revoked. */
     uint64_t lost_to; /* the number of the next operation when the last loss became known */
     struct loss_report report, reported; /* for the next batch, and in the one in flight */
     uint64_t asks; /* changes that were sent to the leader instead */

@@ -127,6 +127,14 @@ bool writeback_wait(struct tc_call *call, uint64_t op)
     return true;
 }
 
+bool writeback_in_doubt(struct tc_call *call)
+{
+    const struct writeback *s = call->c->writeback;
+    const uint64_t to = !s ? 0 : session_valid(&call->c->link) ? s->doubt_to : s->log->next;
+
+    return to > 0 && writeback_wait(call, to - 1);
+}
+
 void writeback_kick(struct tc_client *c)
 {
     if (!c->writeback->inflight)
@@ -590,7 +598,7 @@ void writeback_session_ended(struct tc_client *c)
     s->want_inos = s->again = false;
     s->resend_incarnation = 0;
     s->tell = s->report.n > 0;
-    c->link.settled = s->lost_to = s->awaited = s->spent_index = s->first_epoch = 0;
+    c->link.settled = s->doubt_to = s->lost_to = s->awaited = s->spent_index = s->first_epoch = 0;
     waitq_wake(&s->settled_wq);
     waitq_wake(&s->room_wq);
 }
