@@ -2,8 +2,8 @@
 test('differential-orders', find_program('test-orders.py'), suite: 'unit', timeout: 120)
 test('differential-data-rules', find_program('test-data-rules.py'), suite: 'unit')
 
-cases = files('cases/changed-owner.steps', 'cases/cleared-append.steps', 'cases/fallocate-time.steps', 'cases/mapped-stores.steps',
-              'cases/xattr-names.steps')
+cases = files('cases/blocks-after-truncation.steps', 'cases/changed-owner.steps', 'cases/cleared-append.steps',
+              'cases/fallocate-time.steps', 'cases/mapped-stores.steps', 'cases/xattr-names.steps')
 data_cases = []
 foreach name : ['append-flag', 'asynchronous-read', 'refused-direct-write', 'refused-split-append', 'short-append', 'size-after-read',
                 'split-append', 'store-under-lock']

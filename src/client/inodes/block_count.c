@@ -105,6 +105,9 @@ int64_t block_count_change(struct flight *f, const struct xlease *x)
     r->certain = true;
     if (!x->rec->gave_up) /* The limits assume that the earlier writes succeed. */
         n = MIN(MAX(n, (int64_t)r->at_least), (int64_t)r->at_most);
+    /* Replicas count nothing where they keep an older version, and tar takes a file without blocks for a hole. */
+    if (!r->zero && n == 0 && f->ino->n_flights == 1 && (int64_t)f->ino->attr.blocks + x->rec->new_blocks <= 0)
+        n = f->w.count;
     return r->zero ? -n : n;
 }
 
