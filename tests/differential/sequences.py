@@ -14,7 +14,7 @@ import time
 import testbed
 import system
 import trees
-from calls import USERS, Process, attempt, digest, outcome
+from calls import ACCESS_ACL, USERS, Process, attempt, digest, outcome
 from delays import Delays
 from random_steps import TREE, WEIGHTS, Generator
 from shrink import shrink
@@ -39,6 +39,8 @@ def comparable(step, local):
         return False        # Nor does it pass on a chown without IDs, which locally clears both bits.
     if step['do'] == 'truncate' and 'path' in step and stat.S_ISREG(status.st_mode) and step['length'] == status.st_size:
         return False        # ext4 and Tercet set the modification time, but tmpfs does not always.
+    if step.get('name') == ACCESS_ACL and (step['do'] == 'removexattr' or step.get('acl') == '') and status.st_mode & stat.S_ISGID:
+        return not user.uid or status.st_gid in (user.gid, *user.groups)    # Otherwise tmpfs clears that bit, but ext4 does not.
     if step['do'] == 'store' and local.locate(step) in local.appending:
         return testbed.MAPS_APPENDING_FILES
     return True
