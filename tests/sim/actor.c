@@ -304,6 +304,7 @@ int a_truncate(struct actor *a, uint64_t ino, uint64_t size)
 
     CALL(a, "truncate", tc_setattr(a->cl->tc, &set, on_entry, a));
     about(a, CALL_WRITES, ino, 0);
+    a->subject.checks_directory = true;
     return change_wait(a);
 }
 
@@ -495,6 +496,7 @@ int a_open(struct actor *a, uint64_t ino, uint32_t flags, struct tc_file **ret_f
 {
     CALL(a, "open", tc_open(a->cl->tc, ino, flags, ret_file, on_entry, a));
     about(a, flags & TC_OPEN_TRUNC ? CALL_WRITES : CALL_READS, ino, 0);
+    a->subject.checks_directory = flags & (TC_OPEN_WRITE | TC_OPEN_TRUNC);
     if ((flags & TC_OPEN_TRUNC) ? change_wait(a) : call_wait(a))
         return a->status;
     memmove(a->opened + 1, a->opened, sizeof a->opened - sizeof a->opened[0]);

@@ -32,6 +32,7 @@ struct call_subject {
         CALL_SYNCS,   /* the file inos[0], or everything if that is 0 */
         CALL_SYNCS_DIR,
     } kind;
+    bool checks_directory; /* It truncates inos[0] or opens it for writing, which reports a loss in its directory. */
     uint64_t inos[2]; /* 0: none */
     uint64_t since;   /* when the call began, or when its file was opened */
 };

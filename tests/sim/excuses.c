@@ -11,6 +11,7 @@ struct ledger {
     uint32_t written;   /* It has changed the data. */
     uint32_t contested; /* It and another client have changed the data, one of them during an outage of the other. */
     uint64_t reported[CLIENTS_MAX]; /* when the client first reported a loss here since its last outage, or an older time */
+    uint64_t directory_reported[CLIENTS_MAX]; /* the same for a loss in its directory */
     UT_hash_handle hh;
 };
 
@@ -144,6 +145,16 @@ static unsigned files_at_risk(const struct actor *a)
     return n;
 }
 
+/* PROTOCOL 11.9 */
+static bool reports_for_directory(const struct actor *a, int status)
+{
+    const struct outage *o = &a->cl->outage;
+
+    if (status != -TC_E_IO || !a->subject.checks_directory || !a->c->opt.behind || !o->ended)
+        return false;
+    return o->causes || ledger_of(a->c, a->subject.inos[0])->directory_reported[a->cl->index] < o->ended;
+}
+
 static bool is_excused(const struct actor *a)
 {
     const struct outage *o = &a->cl->outage;
@@ -178,6 +189,11 @@ void excuses_call_ended(struct actor *a, int status)
     }
     if (status == 0 && s->kind == CALL_CREATES)
         ledger_of(a->c, a->ino)->altered |= 1U << a->cl->index;
+    a->excused = reports_for_directory(a, status);
+    if (a->excused) {
+        ledger_of(a->c, s->inos[0])->directory_reported[a->cl->index] = now;
+        return;
+    }
     a->excused = status < 0 && is_excused(a);
     a->cl->sync_errors += syncs && status < 0;
     if (syncs && a->since > o->ended) {

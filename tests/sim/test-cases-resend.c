@@ -404,15 +404,15 @@ START_TEST(moved_file_can_still_be_contradicted)
 END_TEST
 
 /* The call begins during the outage, and would destroy the only copy. */
-START_TEST(waiting_truncation_fails)
+START_TEST(waiting_overwrite_fails)
 {
-    for (unsigned k = 0; k < 2; k++) {
+    for (unsigned k = 0; k < 4; k++) {
         struct scene s = {0};
 
         begin(&s, NONE);
-        cut_off(&s, k ? "mv a x" : "put x a");
+        cut_off(&s, k % 2 ? "mv a x" : "put x a");
         ck_assert_int_eq(script_run(&s, OTHER, "excl x"), 0);
-        script_start(&s, HOLDER, "truncate a");
+        script_start(&s, HOLDER, k / 2 ? "put a n" : "truncate a");
         scene_run(&s, 500);
         reconnect(&s);
         ck_assert(s.ended && run.status == -TC_E_IO);
@@ -541,7 +541,7 @@ int main(void)
     const TTest *const tests[] = {only_contradicted_operations_are_lost, lost_chmod_is_reported, loss_leaves_other_leases_alone,
                                   waiting_deletion_fails, evicted_client_resends_nothing, next_session_reports_the_loss, busy_directory,
                                   contradiction_follows_a_move, published_file_has_its_data, resending_needs_no_storage_node,
-                                  moved_file_can_still_be_contradicted, waiting_truncation_fails, secret_is_lost_with_its_protection,
+                                  moved_file_can_still_be_contradicted, waiting_overwrite_fails, secret_is_lost_with_its_protection,
                                   fsync_waits_for_earlier_operations};
 
     return cases_run("resend", tests, ARRAY_SIZE(tests));

@@ -287,7 +287,7 @@ static void change(struct actor *a, struct round *r, struct item *it)
 
     it->begun = true;
     if (it->change == WRITE) {
-        it->acknowledged = succeeded(a, write_buffered(a, it));
+        it->acknowledged = dir_call_succeeded(a, r, it->dir, it->dir, write_buffered(a, it));
         return;
     }
     if (it->change == CHMOD)

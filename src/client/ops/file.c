@@ -168,7 +168,7 @@ static void open_tick(struct tc_call *call)
         call_finish(call, -TC_E_NOTCONN);
         return;
     }
-    if (lease_need_s(call, i))
+    if (lease_need_s(call, i) || ((o->flags & TC_OPEN_WRITE) && loss_refuses(call)))
         return;
     if (ino_is_view(i->ino) && (!i->attr.below || !i->attr.file)) { /* what would be asked of the stores? */
         call_finish(call, -TC_E_BAD_MESSAGE);

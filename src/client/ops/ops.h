@@ -107,6 +107,8 @@ void change_ask(struct tc_client *c, uint16_t type, const struct wire_schema *sc
  * snapshot or after lost operations.
  */
 bool change_waits(struct tc_call *call, struct inode *d, struct inode *d2);
+/* Returns true if @call, which is about to change call->ino, has failed for a loss in its directory, or waits to learn of one. */
+bool loss_refuses(struct tc_call *call);
 bool attr_change_waits(struct tc_call *call); /* The same before a change of the attributes or the size of call->ino. */
 
 /* ---- delegation_request.c ---- */

@@ -487,11 +487,16 @@ static bool was_lost(struct tc_call *call, struct inode *d)
     return true;
 }
 
-bool attr_change_waits(struct tc_call *call)
+bool loss_refuses(struct tc_call *call)
 {
     struct inode *i = call->ino;
 
-    return change_waits(call, NULL, NULL) || was_lost(call, i) || was_lost(call, inode_find(call->c, directory_of(call->c, i)));
+    return writeback_in_doubt(call) || was_lost(call, i) || was_lost(call, inode_find(call->c, directory_of(call->c, i)));
+}
+
+bool attr_change_waits(struct tc_call *call)
+{
+    return change_waits(call, NULL, NULL) || loss_refuses(call);
 }
 
 /* Inodes in a snapshot are read-only (PROTOCOL 13.9). Slot 0 holds the snapshot directories, about which the leader decides. */
