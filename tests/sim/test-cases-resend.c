@@ -522,7 +522,7 @@ START_TEST(busy_directory) /* Promise: disconnected-metadata */
 }
 END_TEST
 
-START_TEST(fsync_waits_for_earlier_operations) /* Promise: fsync-durable */
+START_TEST(fsync_waits_for_earlier_operations) /* Promise: fsync-durable, async-metadata */
 {
     struct scene s = {0};
 

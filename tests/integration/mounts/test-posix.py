@@ -360,7 +360,8 @@ def setgid_after_a_change(c, a, b):
             os.write(fd, b'x')
 
     write(a + '/file', 'text')
-    for change in append, lambda path: os.truncate(path, 1):
+    os.chown(a + '/file', USER, 0)
+    for change in append, lambda path: os.truncate(path, 1), lambda path: os.chown(path, USER, -1):
         for before, after in (0o2666, 0o2666), (0o2676, 0o676):
             os.chmod(a + '/file', before)
             run_as(lambda: change(a + '/file'), USER)
