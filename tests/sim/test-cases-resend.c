@@ -422,7 +422,7 @@ START_TEST(waiting_overwrite_fails)
 }
 END_TEST
 
-START_TEST(secret_is_lost_with_its_protection)
+START_TEST(secret_is_lost_with_its_protection) /* Promise: disconnected-metadata */
 {
     struct scene s = {0};
 
@@ -450,7 +450,7 @@ START_TEST(loss_leaves_other_leases_alone)
 END_TEST
 
 /* A deletion that the client has sent to the leader must not be applied without the copy before it. */
-START_TEST(waiting_deletion_fails)
+START_TEST(waiting_deletion_fails) /* Promise: disconnected-metadata */
 {
     struct scene s = {0};
 
