@@ -17,6 +17,7 @@
 static struct {
     uint64_t faults_end;
     uint64_t applied; /* the highest log index that has been examined */
+    uint32_t level;   /* the feature level there */
     struct watched {
         uint64_t deaths, session;
         uint32_t incarnation, told; /* in the state machine, and as the client knows it */
@@ -46,6 +47,8 @@ static bool is_suspended(const struct client *cl)
 static void servers_take(struct client *cl, enum outage_cause cause)
 {
     outage_begin(cl, cause, 0);
+    if (cause == OUTAGE_REVOKED && watch.level < LEVEL_POSIX)
+        outage_begin(cl, OUTAGE_OLD_LEVEL, 0);
     if (!cl->doomed && sim_now(cl->c->s) > watch.faults_end + LATE_NS)
         cluster_fail(cl->c, "client %u loses a lease or its session long after the faults", cl->index);
 }
@@ -92,8 +95,10 @@ static void after_step(struct cluster *c)
     struct meta_server *s = foremost(c);
     const bool advanced = s && meta_server_applied(s) > watch.applied;
 
-    if (advanced)
+    if (advanced) {
         watch.applied = meta_server_applied(s);
+        watch.level = fsm_level(meta_server_fsm(s));
+    }
     for (struct client *cl = c->clients; cl < c->clients + c->opt.n_client; cl++) {
         struct watched *w = &watch.clients[cl->index];
         const uint64_t session = cl->tc ? cl->tc->link.session : 0;

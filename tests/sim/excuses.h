@@ -17,6 +17,8 @@ enum outage_cause {
     OUTAGE_EXPIRED = 2, /* PROTOCOL 2.4 */
     OUTAGE_EVICTED = 4, /* PROTOCOL 2.11 */
     OUTAGE_FULL = 8,    /* Storage nodes may refuse buffered writes. */
+    OUTAGE_OLD_LEVEL = 16, /* A revocation in a new cluster whose feature level does not allow resending yet (PROTOCOL 11.9). */
+    OUTAGE_NO_RESEND = OUTAGE_EXPIRED | OUTAGE_OLD_LEVEL, /* All unsent metadata operations may be lost. */
     OUTAGE_DISCARDS = OUTAGE_EVICTED | OUTAGE_FULL, /* Data may be lost although no other client has written. */
 };
 

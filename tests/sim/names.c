@@ -277,7 +277,7 @@ static void unsent_step(struct names *n, struct world w)
     n->contested = n->contested || has_ghosts(n) || outage_of_another(&n->c->clients[l->client], n->recent_since);
     for (const struct op *before = n->unsent; before <= op; before++)
         deletes = deletes || before->verb == UNLINK || before->verb == RENAME;
-    if (n->contested || deletes || l->lost || (l->outage & (OUTAGE_EXPIRED | OUTAGE_EVICTED)))
+    if (n->contested || deletes || l->lost || (l->outage & (OUTAGE_NO_RESEND | OUTAGE_EVICTED)))
         world_add(n, &w);
     (void)apply(&w.s, op);
     world_add(n, &w);

@@ -137,7 +137,7 @@ static int write_value(struct tenure *t, unsigned k, bool sync)
 
 static bool expired_since(const struct client *cl, uint64_t time)
 {
-    return (cl->outage.causes & OUTAGE_EXPIRED) || cl->outage.severe_ended > time;
+    return (cl->outage.causes & OUTAGE_NO_RESEND) || cl->outage.severe_ended > time;
 }
 
 /* If operations were lost with the session, the directory's fsync must say so. */

@@ -91,12 +91,12 @@ static bool may_lose(const struct round *r, const struct item *it)
 
     for (const struct item *other = r->items; other < r->items + ITEMS && it->change == UNLINK; other++)
         contradicted = contradicted || (adds_name(other) && other->contradicted) || r->owner->c->opt.work != WORK_OUTAGES;
-    return (causes(r) & OUTAGE_EXPIRED) || ((causes(r) & OUTAGE_REVOKED) && contradicted);
+    return (causes(r) & OUTAGE_NO_RESEND) || ((causes(r) & OUTAGE_REVOKED) && contradicted);
 }
 
 static bool dir_may_lose(const struct round *r, unsigned dir)
 {
-    bool any = causes(r) & OUTAGE_EXPIRED;
+    bool any = causes(r) & OUTAGE_NO_RESEND;
 
     for (const struct item *it = r->items; it < r->items + ITEMS; it++)
         any = any || ((it->dir == dir || it->new_dir == dir) && it->begun && may_lose(r, it));
