@@ -356,7 +356,8 @@ static void settle_resumed(struct stream *t, const struct stream_req *req, uint3
 {
     const uint64_t next = req->first + done;
 
-    t->lost_to = MAX(t->lost_to, req->lost_to);
+    if (t->lost) /* Otherwise the range would include 0, which every request names that follows nothing. */
+        t->lost_to = MAX(t->lost_to, req->lost_to);
     if (lost && next >= t->lost_to) {
         t->lost = next;
         t->lost_to = next + 1;
