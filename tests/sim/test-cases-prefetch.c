@@ -324,11 +324,23 @@ static void sample(struct actor *a)
     }
 }
 
+/* The network has just become slow. Until the client has measured that, it asks a second replica for most of the data. */
+static void measure_latency(struct actor *a)
+{
+    for (unsigned d = 0; d < DIRS; d++) {
+        const uint64_t dir = lookup(a, top(a), everyday_name(d));
+
+        everyday_read(a, dir, everyday_name(0));
+    }
+    actor_sleep(a, 61 * NS_PER_S); /* The credit is full again. */
+}
+
 START_TEST(random_files)
 {
     struct scene s = {0};
 
     everyday_start(&s, 1, make_data_set);
+    (void)everyday_round_trips(&s, 0, measure_latency);
     ck_assert(bytes_fetched(&s, 0, sample) > 0);
 }
 END_TEST
