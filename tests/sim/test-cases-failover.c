@@ -84,8 +84,8 @@ static bool kills(struct scene *s, uint64_t seed)
 
     *s = (struct scene){.seed = seed, .ttl_ms = 10000, .behind = seed % 2};
     ck_assert(scene_start(s, 2, NULL));
-    for (unsigned i = 0; i < LOOPS; i++)
-        actor_new(&s->c->clients[0], repeat, &loops[i]);
+    for (unsigned i = 0; i < LOOPS; i++) /* An fsync waits for the asynchronous creates of its own client (PROTOCOL 11.14). */
+        actor_new(&s->c->clients[i == APPEND && s->behind], repeat, &loops[i]);
     for (unsigned kill = 0; kill < KILLS; kill++) {
         struct member *leader;
         uint64_t steps;
