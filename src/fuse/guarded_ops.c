@@ -297,7 +297,7 @@ static void owner_loaded(void *arg, int status, const struct tc_entry *e)
     }
     if (status == 0 && (g->set.mode & S_ISGID))
         status = check_setgid(op, &e->attr);
-    if (status < 0) {
+    if (status != 0) {
         finish(op, status, NULL);
         return;
     }

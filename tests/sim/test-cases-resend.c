@@ -47,7 +47,7 @@ static uint64_t directory(struct actor *a, char **path)
 static int put(struct actor *a, uint64_t dir, const char *name, char letter, bool sync)
 {
     uint8_t data[LEN];
-    struct tc_file *f;
+    struct tc_file *f = NULL;
     int r = a_lookup(a, dir, name) == 0 ? 0 : a_make(a, dir, name, S_IFREG | 0644, true);
 
     memset(data, letter, sizeof(data));

@@ -87,7 +87,7 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
     *ret_status = rollback_take_error(i);
     if (call->file && call->file->error)
         *ret_status = file_error(call->file);
-    else if (by_application && call->file->failed) /* A retry must not declare lost data durable. */
+    else if (call->file && call->file->failed && by_application) /* A retry must not declare lost data durable. */
         *ret_status = -TC_E_IO;
     if (whole_log && writeback_sync_failed(c, &s->log) && *ret_status == 0)
         *ret_status = -TC_E_IO;
