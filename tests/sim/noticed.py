@@ -75,6 +75,7 @@ CASES = {
     'GC_ALL': ('unit/test-meta-server', 'gc_waits_for_all'),
     'LEADER_PERSISTED': ('unit/test-raft-random', 'random_runs'),
     'CHANGE': ('sim/test-cases-caching', 'late_attributes'),
+    'FORGOTTEN_CHANGE': ('sim/test-cases-caching', 'late_attributes_of_an_evicted_file'),
     'OWN_CHANGE': ('sim/test-cases-caching', 'late_name'),
     'GRANT_ID,RECALL_COUNTER': ('sim/test-cases-caching', 'late_answers'),
     'CACHING_RIGHT,RIGHT_TO_X': ('sim/test-cases-caching', 'caching_right'),

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "client/inodes/inodes.h"
 #include "common/wire/schema.h"
 #include "sim/scene.h"
 
@@ -52,6 +53,45 @@ START_TEST(late_name)
     ck_assert(scene_wait(&s, &s.ended, 3000));
     ck_assert(s.written && !s.holds[0].times);
     ck_assert_int_eq(s.status, 0);
+}
+END_TEST
+
+/* A lookup is answered under this client's write lease, and the reply arrives after the file was committed and evicted. */
+static void looks_up_own_file(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert(actor_ready(a));
+    ck_assert_int_eq(make_file(a, LEN), 0);
+    ck_assert_int_eq(a_fsync(a, s->f), 0);
+    tc_release(a->cl->tc, s->f);
+    dir_drop(a->cl->tc, inode_get(a->cl->tc, root_of(a)));
+    s->holds[0] = (struct hold){MSG_LOOKUP, WIRE_REPLY, a->cl->node, 3000 * NS_PER_MS, 1};
+    s->holds[1] = (struct hold){MSG_LOOKUP, WIRE_REPLY, a->cl->node, UINT64_MAX, 1000};
+    s->written = true;
+    ck_assert_int_eq(a_lookup(a, root_of(a), "f"), 0);
+    s->n = a->size;
+    s->ended = true;
+}
+
+START_TEST(late_attributes_of_an_evicted_file)
+{
+    struct scene s = {0};
+    struct tc_client *c;
+
+    ck_assert(scene_start(&s, 1, NULL));
+    c = s.c->clients[0].tc;
+    c->link.read_anywhere = false;
+    actor_new(&s.c->clients[0], looks_up_own_file, &s);
+    ck_assert(scene_wait(&s, &s.written, 3000));
+    scene_run(&s, 2500);
+    ck_assert(evict_is_immediate(c, inode_find(c, s.ino)));
+    lease_release(c, inode_find(c, s.ino));
+    inode_free(c, inode_find(c, s.ino));
+    scene_run(&s, 600);
+    s.holds[1].times = 0;
+    ck_assert(scene_wait(&s, &s.ended, 10000));
+    ck_assert_uint_eq(s.n, LEN);
 }
 END_TEST
 
@@ -718,7 +758,7 @@ int main(void)
 {
     const TTest *const tests[] = {late_name, late_attributes, late_answers, late_end_of_x, late_end_and_times, late_end_and_link,
                                   downgraded_and_recalled, late_downgrade, late_grants, caching_right, generation,
-                                  new_leader, unannounced_leader, deaf_holder, window_full, lease_reads};
+                                  new_leader, unannounced_leader, deaf_holder, window_full, lease_reads, late_attributes_of_an_evicted_file};
 
     return cases_run("caching", tests, ARRAY_SIZE(tests));
 }

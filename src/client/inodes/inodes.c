@@ -40,6 +40,7 @@ void inode_free(struct tc_client *c, struct inode *i)
     clean_drop(c, i);
     ASSERT(i->n_ext == 0 && !i->flights);
     refused_keep(c, i);
+    c->link.forgotten_change = MAX(c->link.forgotten_change, i->own_change);
     env_timer_cancel(c->env, &i->get_timer);
     env_timer_cancel(c->env, &i->recall.drain_timer);
     free(i->ext);
@@ -161,6 +162,8 @@ void inode_take_attr(struct tc_client *c, struct inode *i, const struct attr *a,
     /* Answers to our own mutations do not say so, and may be newer than the one that did. */
     if (i->x && i->phase == RECALL_COMMIT && (a->epoch > i->x->rec->epoch || (a->epoch == i->x->rec->epoch && (a->flags & ATTR_FREE))))
         i->x->over = true;
+    if (own_mutation)
+        i->own_change = ++c->link.own_changes;
     if (own_mutation && a->change > i->min_change && TC_RULE(OWN_CHANGE))
         i->min_change = a->change;
     if (i->attr_known && a->change < i->attr.change && TC_RULE(CHANGE))

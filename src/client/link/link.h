@@ -84,6 +84,7 @@ struct rpc {
     const void *answer; /* session_resume.c */
     bool local;         /* It was never sent, because the client completed it locally (local_ops.c). */
     uint64_t after;     /* the operation in the write-back log that must be applied first */
+    uint64_t own_changes; /* link.own_changes when it was first sent */
     uint64_t seq;
     uint64_t session;         /* the session to which @seq belongs */
     uint32_t incarnation;     /* the session's incarnation when the request was created */
@@ -171,6 +172,8 @@ struct link { // NOLINT(clang-analyzer-optin.performance.Padding): there is one 
     bool listing;
     uint64_t term_seen;
     uint64_t caching_sent;            /* when the last answered keepalive that extended the caching window was sent */
+    uint64_t own_changes;             /* counts the changes of inodes that the leader has confirmed */
+    uint64_t forgotten_change;        /* the last of those whose inode has been evicted (PROTOCOL 2.5) */
     uint64_t lost_from;               /* at the end of a session, the first lost operation of its write-back log, or 0 */
     bool tight;                       /* The leader reports that the storage nodes are nearly full. */
     uint64_t tight_term, tight_until; /* that leader's term, and until when a new leader may not have heard from the nodes */

@@ -239,6 +239,7 @@ static void rpc_go(struct rpc *r)
             DL_APPEND(l->rpc_queue, r);
         return;
     }
+    r->own_changes = l->own_changes;
     r->anywhere = l->read_anywhere && !r->to_leader && r->tries == 0 && r->after <= l->settled && rpc_is_plain_read(r) &&
                   meta_members_beside(l) > 0 && env_random(l->env) % 2;
     if (r->anywhere)
@@ -498,6 +499,12 @@ void rpc_operation_lost(struct link *l, uint64_t op)
     }
 }
 
+/* The reply may describe an inode as it was before a change of this client, which has forgotten the inode and so could not tell. */
+static bool may_precede_forgotten_change(const struct rpc *r)
+{
+    return (r->type == MSG_LOOKUP || r->type == MSG_READDIR) && r->own_changes < r->link->forgotten_change && TC_RULE(FORGOTTEN_CHANGE);
+}
+
 static void on_reply(struct meta_member_port *m, const struct wire_header *h, struct slice body)
 {
     struct link *l = m->link;
@@ -514,6 +521,13 @@ static void on_reply(struct meta_member_port *m, const struct wire_header *h, st
     needless = is_refused_needlessly(r, status);
     if ((status == 0 || needless) && r->after > l->settled) { /* It has overtaken the reply to the batch, without which it is misread. */
         r->next_at = env_now(l->env) + RPC_RESEND_NS / 4;
+        r->refused = true;
+        return;
+    }
+    if (status == 0 && may_precede_forgotten_change(r)) {
+        r->own_changes = l->own_changes;
+        rpc_renew(r);
+        r->next_at = env_now(l->env);
         r->refused = true;
         return;
     }

@@ -420,6 +420,7 @@ static void record_settle(struct tc_client *c, const struct writeback_record *r,
         ASSERT(i); /* Inodes with pending operations are never evicted. */
         if (i->op != r->number)
             continue;
+        i->own_change = ++c->link.own_changes;
         change_settle(&i->attr.change, res->change);
         change_settle(&i->min_change, res->change);
         change_settle(&i->made_change, res->change);

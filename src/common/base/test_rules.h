@@ -36,6 +36,7 @@
     X(LEADER_TTL, "2.4: the leader waits 1.1 TTL (off: 0.9)") \
     X(TTL_ANEW, "2.4: a new leader gives everybody a whole TTL (off: it counts as silent)") \
     X(CHANGE, "2.5: attributes of an older change never replace newer ones (off: the later to come)") \
+    X(FORGOTTEN_CHANGE, "2.5: a lookup or listing is repeated if an inode that changed meanwhile was evicted (off: it is believed)") \
     X(OWN_CHANGE, "2.5: nothing older than the own last mutation is cached (off: it is)") \
     X(CACHING_RIGHT, "3.1: S is used while the caching right runs (off: while the session lives)") \
     X(GENERATION, "3.1: a client caches under its own generation alone (off: under any)") \
