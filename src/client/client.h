@@ -44,6 +44,10 @@ enum tc_write_origin {
     TC_ORIGIN_UNKNOWN, /* The caller cannot be inspected. */
 };
 
+struct tc_page_range {
+    uint64_t ino, start, end; /* An end of UINT64_MAX is that of the file. */
+};
+
 struct tc_client_config {
     const char *const *members; /* endpoints of the metadata group, "tcp://host:port" */
     unsigned n_members;
@@ -70,8 +74,9 @@ struct tc_client_config {
      * is cached outside. ino's data in [off, off+len) (len 0: none; UINT64_MAX: to the end) and its attributes. */
     void (*invalidate_inode)(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg),
                              void *done_arg);
-    /* Makes the kernel write back its dirty pages in such a range, in one pass that may wait for reads and writes. NULL: it has none. */
-    void (*write_back_pages)(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg), void *done_arg);
+    /* Makes the kernel write back its dirty pages in these ranges, or reports that this is impossible. NULL if it has no such pages. */
+    void (*write_back_pages)(void *arg, const struct tc_page_range *ranges, size_t n, void (*done)(void *done_arg, bool written),
+                             void *done_arg);
     /* The entry @name of @parent, if the kernel was ever given it. */
     void (*invalidate_entry)(void *arg, uint64_t parent, const char *name, void (*done)(void *done_arg),
                              void *done_arg);
@@ -300,7 +305,7 @@ struct tc_call *tc_open_as(struct tc_client *c, uint64_t ino, uint32_t flags, ui
 /* Open a file at once, without asking anybody: one that tc_make() made, from its callback. */
 struct tc_file *tc_file_new(struct tc_client *c, uint64_t ino, uint32_t flags);
 uint32_t tc_file_flags(const struct tc_file *f); /* as it was opened */
-/* It is mapped: what is read through it is cached outside from now on, also with TC_OPEN_UNCACHED. */
+/* The kernel reads pages through it, which it caches and may map. With TC_OPEN_UNCACHED, that happens only once the file is mapped. */
 void tc_file_mapped(struct tc_file *f);
 /* Updates the kernel's size of the file if it may be wrong and the file is open with any of the flags @users.
  * Otherwise returns NULL and calls nothing. */

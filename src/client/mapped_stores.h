@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Stores to a shared mapping stay in the kernel's dirty pages, of which it tells the daemon nothing. A request whose outcome depends on
- * them therefore first *collects* them: the pages are invalidated, which writes them back, and the request waits until their data is
+ * them therefore first *collects* them: the kernel writes the pages back, and the request waits until their data is
  * buffered under the write lease like that of any write (docs/internals/FUSE.md 3.2).
  *
  * Each function returns NULL and calls nothing if there can be no such stores. Otherwise it fails only if it is cancelled or times out,
@@ -12,10 +12,10 @@
 #include "client/client.h"
 
 struct tc_call *tc_collect_stores(struct tc_client *c, uint64_t ino, tc_status_fn *fn, void *arg);
-/* Only the stores into holes, which change the file's extents and its block count. Other pages stay cached if they lie apart. */
-struct tc_call *tc_collect_hole_stores(struct tc_client *c, uint64_t ino, tc_status_fn *fn, void *arg);
-/* Those of the file that a rename is about to move, unless the new name is known to be free. */
+/* Only the stores into holes from @off on, which change the file's extents. This also fails, with OPNOTSUPP, if writeback is impossible. */
+struct tc_call *tc_collect_hole_stores(struct tc_client *c, uint64_t ino, uint64_t off, tc_status_fn *fn, void *arg);
+/* Those of the files that a rename with @flags may put in the place of another. */
 struct tc_call *tc_collect_replacement(struct tc_client *c, uint64_t parent, const char *name, uint64_t new_parent, const char *new_name,
-                                       tc_status_fn *fn, void *arg);
+                                       uint32_t flags, tc_status_fn *fn, void *arg);
 /* Those of every file, because the client does not know which of them lie below a directory. */
 struct tc_call *tc_collect_all_stores(struct tc_client *c, tc_status_fn *fn, void *arg);

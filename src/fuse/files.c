@@ -113,8 +113,7 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, stru
         op->restored = op->m->handling_restored;
         note_pages(op->m, op->ino);
         io_begin(op);
-        if (file_direct(op->file))
-            tc_file_mapped(op->file);
+        tc_file_mapped(op->file);
     }
     read_go(op);
 }
@@ -388,8 +387,11 @@ static void reply_seek(void *arg, int status, uint64_t off)
 static void seek_start(void *arg, int status)
 {
     struct fop *op = arg;
+    struct attr attr;
 
-    if (status < 0)
+    if (status == -TC_E_OPNOTSUPP && tc_attr_known(op->m->client, op->ino, &attr)) /* Any hole may have been filled. */
+        reply_seek(op, op->off < attr.size ? 0 : -TC_E_NXIO, op->flags == SEEK_HOLE ? attr.size : op->off);
+    else if (status < 0)
         reply_status(op, status);
     else
         op->call = tc_seek(op->m->client, op->file, op->off, op->flags == SEEK_HOLE, reply_seek, op);
@@ -411,7 +413,7 @@ static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t off, int whence, stru
     op->file = f;
     op->off = (uint64_t)off;
     op->flags = (uint32_t)whence;
-    op->call = tc_collect_hole_stores(op->m->client, op->ino, seek_start, op);
+    op->call = tc_collect_hole_stores(op->m->client, op->ino, op->off, seek_start, op);
     if (!op->call)
         seek_start(op, 0);
 }

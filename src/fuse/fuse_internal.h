@@ -133,6 +133,9 @@ struct tc_mount {
     uint64_t probes_started;
     uint64_t unreachable; /* the last inode for which a failed probe was logged */
     struct size_raise *raises;
+    struct page_writeback *write_backs;
+    uint32_t write_backs_started;
+    bool write_back_failed; /* The last one did, and that has been logged. */
     struct buffered_write {
         int tid;
         uint64_t ino, end;
@@ -361,7 +364,6 @@ bool read_order_tracks_refills(const struct fuse_inode_io *io);
 /* invalidate.c */
 void invalidate_inode(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg),
                       void *done_arg);
-void write_back_pages(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg), void *done_arg);
 void invalidate_entry(void *arg, uint64_t parent, const char *name, void (*done)(void *done_arg), void *done_arg);
 void io_begin(struct fop *op); /* a READ or WRITE came */
 void io_end(struct fop *op);   /* its answer was written */

@@ -236,7 +236,7 @@ void guarded_rename(struct fop *op, const char *name, uint64_t new_dir, const ch
 {
     prepare(op, &(struct guarded){.send = send_rename, .status_done = reply_status, .flags = flags,
                                   .n_names = 2, .dirs = {op->ino, new_dir}, .names = {name, new_name}});
-    op->call = flags ? NULL : tc_collect_replacement(op->m->client, op->ino, name, new_dir, new_name, begin, op);
+    op->call = tc_collect_replacement(op->m->client, op->ino, name, new_dir, new_name, flags, begin, op);
     if (!op->call)
         attempt(op);
 }

@@ -369,21 +369,6 @@ void invalidate_inode(void *arg, uint64_t ino, uint64_t off, uint64_t len, void 
         start_piece(v, (struct range){0, 0}, false);
 }
 
-/* No READ or WRITE waits for this, so it may wait for them. Working around them would never end for a busy mapping. */
-void write_back_pages(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg), void *done_arg)
-{
-    struct tc_mount *m = arg;
-    struct inval_piece *p = piece_new(m, ino);
-    struct fuse_inode_io *io = io_get(m, ino);
-
-    p->range = pages_around(off, len);
-    p->done = done;
-    p->done_arg = done_arg;
-    read_order_invalidating(io, p->range);
-    io_put(io);
-    env_job_submit(m->env, &m->pages_queue, &p->job);
-}
-
 void invalidate_entry(void *arg, uint64_t parent, const char *name, void (*done)(void *done_arg), void *done_arg)
 {
     struct tc_mount *m = arg;

@@ -89,27 +89,41 @@ static bool is_our_inode(const struct tc_mount *m, int fd, uint64_t ino)
     return (st.stx_ino <= FUSE_ROOT_ID ? m->root : st.stx_ino) == ino && strcmp(dev, m->dev) == 0;
 }
 
-int location_open_handle(const struct tc_mount *m, uint64_t ino)
+int location_open_root(const struct tc_mount *m)
 {
-    uint64_t node = nodeid_of(m, ino);
-    const uint32_t words[] = {(uint32_t)(node >> 32), (uint32_t)node, ino != m->root}; /* The last is the generation. */
     struct mountinfo info;
-    struct file_handle *handle;
-    int root = find_entry(m, true, &info) ? open_in(info.dir, ".") : -1, dir = -1, fd;
+    int root = find_entry(m, true, &info) ? open_in(info.dir, ".") : -1, dir = -1;
 
     if (root >= 0 && is_our_inode(m, root, m->root))
         dir = openat(root, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (root >= 0)
         (void)close(root);
-    if (dir < 0)
-        return -1;
-    handle = tc_malloc(sizeof(*handle) + sizeof(words));
+    return dir;
+}
+
+int location_open_handle_at(const struct tc_mount *m, int root, uint64_t ino, int flags)
+{
+    uint64_t node = nodeid_of(m, ino);
+    const uint32_t words[] = {(uint32_t)(node >> 32), (uint32_t)node, ino != m->root}; /* The last is the generation. */
+    struct file_handle *handle = tc_malloc(sizeof(*handle) + sizeof(words));
+    int fd;
+
     handle->handle_bytes = sizeof(words);
     handle->handle_type = FUSE_HANDLE_TYPE;
     memcpy(handle->f_handle, words, sizeof(words));
-    fd = open_by_handle_at(dir, handle, O_PATH | O_CLOEXEC);
+    fd = open_by_handle_at(root, handle, flags | O_CLOEXEC);
     free(handle);
-    (void)close(dir);
+    return fd;
+}
+
+int location_open_handle(const struct tc_mount *m, uint64_t ino)
+{
+    int root = location_open_root(m), fd;
+
+    if (root < 0)
+        return -1;
+    fd = location_open_handle_at(m, root, ino, O_PATH);
+    (void)close(root);
     return fd;
 }
 

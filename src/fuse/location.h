@@ -22,3 +22,8 @@ int location_open_name(const struct tc_mount *m, const char *name); /* in the ro
 int location_open_handle(const struct tc_mount *m, uint64_t ino);
 /* Opens @ino through a descriptor that the thread @tid has for it, which works even if no path leads to the mount. */
 int location_open_through(const struct tc_mount *m, int tid, uint64_t ino);
+
+/* The same applies to these, except that the root is opened for reading, and the inode with @flags. They take no inode's lock. */
+
+int location_open_root(const struct tc_mount *m);
+int location_open_handle_at(const struct tc_mount *m, int root, uint64_t ino, int flags);

@@ -33,6 +33,7 @@
 #include "fuse/host_setup.h"
 #include "fuse/idmap.h"
 #include "fuse/options.h"
+#include "fuse/page_writeback.h"
 #include "fuse/supervise.h"
 #include "fuse/mount_record.h"
 #include "fuse/write_origin.h"
@@ -576,7 +577,7 @@ static int run(struct daemon *d)
         .names = d->opt.names,
         .fence_on_lost_lock = d->opt.fence_mount,
         .invalidate_inode = invalidate_inode,
-        .write_back_pages = write_back_pages,
+        .write_back_pages = page_writeback_start,
         .invalidate_entry = invalidate_entry,
         .invalidate_entry_may_miss = !entry_notification_takes_lock(),
         .expire_entries = expire_entries,

@@ -29,6 +29,7 @@ fuse_sources = files(
   'open.c',
   'notify_gate.c',
   'options.c',
+  'page_writeback.c',
   'read_order.c',
   'requests.c',
   'size_raise.c',

@@ -23,6 +23,7 @@
 #include "fuse/last_page.h"
 #include "fuse/location.h"
 #include "fuse/notify_gate.h"
+#include "fuse/page_writeback.h"
 #include "fuse/proc.h"
 #include "fuse/requests.h"
 #include "fuse/supervise.h"
@@ -562,5 +563,6 @@ void mount_free(struct tc_mount *m)
     idmap_free(m);
     free(TAKE(m->recent_callers));
     size_free(m);
+    page_writebacks_free(m);
     truncations_free(m);
 }

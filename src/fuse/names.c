@@ -14,6 +14,7 @@
 #include "fuse/control.h"
 #include "fuse/dentry_expiry.h"
 #include "fuse/guarded_ops.h"
+#include "fuse/page_writeback.h"
 #include "fuse/snapshot_nodes.h"
 #include "fuse/write_origin.h"
 #include "fuse/xattr_limit.h"
@@ -108,17 +109,7 @@ static void op_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_dat
     fuse_reply_none(req);
 }
 
-static void getattr_start(void *arg, int status)
-{
-    struct fop *op = arg;
-
-    if (status < 0)
-        answer_attr(op, status, NULL, false);
-    else
-        op->call = tc_getattr_for_kernel(op->m->client, op->ino, reply_attr, op);
-}
-
-static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi TC_UNUSED)
 {
     struct fop *op;
 
@@ -134,10 +125,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
         tc_size_written(op->m->client, op->ino, op->m->last_write.end);
     op->kind = FOP_GETATTR;
     attr_begin(op);
-    /* Only read() and lseek() name their file, and they have no use for the block count. */
-    op->call = fi ? NULL : tc_collect_hole_stores(op->m->client, op->ino, getattr_start, op);
-    if (!op->call)
-        getattr_start(op, 0);
+    op->call = tc_getattr_for_kernel(op->m->client, op->ino, reply_attr, op);
 }
 
 /* Kept are nanoseconds from 1970 to 2554: what lies outside becomes the nearest, as on other filesystems. */
@@ -419,6 +407,8 @@ static void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
         fuse_reply_err(req, ESTALE);
         return;
     }
+    if (page_writeback_opendir(req, fi))
+        return;
     tc_dir_open(m->client, ino_of(m, ino));
     fi->fh = tc_dir_number(m->client, ino_of(m, ino), m->handling);
     if (fuse_reply_open(req, fi) != 0 && tc_dir_end(m->client, fi->fh)) /* interrupted: there will be no releasedir */
@@ -429,6 +419,8 @@ static void op_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info 
 {
     struct tc_mount *m = mount_of(req);
 
+    if (page_writeback_releasedir(req, fi))
+        return;
     if (tc_dir_end(m->client, fi->fh))
         tc_dir_close(m->client, ino_of(m, ino));
     fuse_reply_err(req, 0);

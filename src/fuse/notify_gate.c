@@ -13,16 +13,30 @@
 static atomic_uint sending;
 static atomic_bool closed;
 
+bool notify_gate_enter(void)
+{
+    atomic_fetch_add(&sending, 1); /* This comes first, so that notify_gate_close() cannot miss a thread that finds the gate open. */
+    if (!atomic_load(&closed))
+        return true;
+    notify_gate_leave();
+    return false;
+}
+
+void notify_gate_leave(void)
+{
+    atomic_fetch_sub(&sending, 1);
+}
+
 ssize_t notify_gate_send(int fd, const struct iovec *iov, int count)
 {
-    ssize_t n = -1;
+    ssize_t n;
 
-    atomic_fetch_add(&sending, 1); /* This comes first, so that notify_gate_close() cannot miss a thread that finds the gate open. */
-    if (atomic_load(&closed))
+    if (!notify_gate_enter()) {
         errno = ENOENT; /* libfuse would print any other error. */
-    else
-        n = writev(fd, iov, count);
-    atomic_fetch_sub(&sending, 1);
+        return -1;
+    }
+    n = writev(fd, iov, count);
+    notify_gate_leave();
     return n;
 }
 

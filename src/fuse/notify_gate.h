@@ -9,6 +9,9 @@
 #include <stdbool.h>
 #include <sys/uio.h>
 
+/* These enclose any other work that may wait for a request to this mount. After notify_gate_close(), entering fails. */
+bool notify_gate_enter(void);
+void notify_gate_leave(void);
 /* Sends a notification, from any thread. The result is that of writev(2), or ENOENT after notify_gate_close(). */
 ssize_t notify_gate_send(int fd, const struct iovec *iov, int count);
 /* Fails new requests on the nonblocking @fd until all notifications have returned. The caller has answered those that it had read. */

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "fuse/access.h"
+#include "fuse/page_writeback.h"
 
 static uint32_t open_flags(int flags)
 {
@@ -47,6 +48,8 @@ static void fill_open(struct fuse_file_info *fi, const struct fop *op)
     fi->direct_io = file_direct(op->file);
     /* A recall has already dropped stale pages. Dropping the others would make the caller wait uninterruptibly for readers (3.1). */
     fi->keep_cache = true;
+    /* The daemon could not exit if one of its own descriptors needed a FLUSH. */
+    fi->noflush = page_writeback_is_caller(op->m, op->tid);
 }
 
 static void privileges_cleared(void *arg, int status, const struct tc_entry *e TC_UNUSED)

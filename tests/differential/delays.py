@@ -34,7 +34,7 @@ class Delays(contextlib.AbstractContextManager):
     def __init__(self, bed, local, mounted):
         self.bed, self.local, self.mounted = bed, local, mounted
         self.dirty = [set() for _ in local]     # for each mount, the local inodes to which it has stored
-        self.changed_owner, self.paused, self.replacing = set(), None, None
+        self.changed_owner, self.paused, self.replacing = set(), None, set()
 
     def __exit__(self, *_):
         self.resume()
@@ -74,10 +74,11 @@ class Delays(contextlib.AbstractContextManager):
         if self.paused == mount:
             self.resume()
         self.sync_stores(mount ^ 1)
-        self.replacing = None
-        if step['do'] == 'rename' and not step.get('flags'):
+        self.replacing = set()
+        if step['do'] == 'rename':
             source, target = inode_of(process.locate(step)), inode_of(process.locate(step, 'to'))
-            self.replacing = source if isinstance(target, int) and target != source else None
+            if isinstance(target, int) and target != source:
+                self.replacing = {source, target} if step.get('flags') else {source}    # Only an exchange can succeed.
         waits = step['do'] in CHECKS_OWNER and mount ^ 1 in self.changed_owner and not step.get('at_once')
         return self.await_owners(step) if waits else []
 
@@ -86,7 +87,7 @@ class Delays(contextlib.AbstractContextManager):
         if succeeded and step['do'] == 'store':
             self.dirty[mount].add(inode_of(self.local[mount].locate(step)))
         elif succeeded and step['do'] == 'rename':
-            self.dirty[mount].discard(self.replacing)
+            self.dirty[mount] -= self.replacing
         elif succeeded and step['do'] == 'chown':
             self.changed_owner.add(mount)
         elif step['do'] == 'pause' and self.paused is None:

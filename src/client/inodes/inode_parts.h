@@ -49,7 +49,6 @@ struct inode_outside {
     unsigned voiding;    /* invalidations of pages that may have been changed under a lost lock */
     unsigned page_era;   /* It changes at the start and end of each of those. */
     uint64_t holes_start, holes_end; /* This range includes every hole that the kernel may have pages for. The end is 0 if there is none. */
-    bool collecting;                 /* mapped_stores.c is invalidating pages. */
 };
 
 /* kernel_size.c: the attributes that the kernel uses without asking. */

@@ -238,6 +238,8 @@ void inode_attr(const struct inode *i, struct attr *ret)
             ret->blocks -= MIN(ret->blocks, (uint64_t)-i->x->rec->new_blocks);
     }
     ret->blocks += i->unacked_data;
+    if (ret->blocks == 0 && outside_may_fill_hole(i, 0, ret->size)) /* tar --sparse takes a file without blocks for one large hole. */
+        ret->blocks = 1;
     /* Blocks that are overwritten count twice until acknowledged, and for good if a storage node had missed the first write. */
     if (S_ISREG(ret->mode))
         ret->blocks = MIN(ret->blocks, (ret->size + BLOCK_SIZE - 1) / BLOCK_SIZE);

@@ -622,6 +622,8 @@ void outside_file_opened(struct tc_file *f);
 void outside_file_closed(struct tc_file *f);
 /* The kernel may have pages for this hole. Only a store to such a page can change the extents of the file. */
 void outside_hole(struct inode *i, uint64_t start, uint64_t end);
+/* Whether the kernel may have a dirty page in a hole between these offsets. */
+bool outside_may_fill_hole(const struct inode *i, uint64_t start, uint64_t end);
 /*
  * Whether the kernel may cache pages only under the write lease. Otherwise two clients that have locked different bytes of a page could
  * both store to it, and each would write all of it back (PROTOCOL 9.2). A lock beyond the end of the file, like SQLite's, covers no page.

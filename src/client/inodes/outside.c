@@ -107,12 +107,20 @@ void outside_file_closed(struct tc_file *f)
         DL_DELETE2(f->ino->c->outside.mappable, f, mappable_prev, mappable_next);
 }
 
+static void pages_given(struct inode *i)
+{
+    if (!i->kernel_pages) /* The earlier ones have been invalidated. */
+        i->outside.holes_start = i->outside.holes_end = 0;
+    i->kernel_pages = true;
+}
+
 void outside_hole(struct inode *i, uint64_t start, uint64_t end)
 {
     struct inode_outside *o = &i->outside;
 
     if (start >= end)
         return;
+    pages_given(i);
     o->holes_start = o->holes_end ? MIN(o->holes_start, start) : start;
     o->holes_end = MAX(o->holes_end, end);
 }
@@ -134,6 +142,11 @@ bool outside_may_be_dirty(const struct inode *i)
     return i->c->cfg.invalidate_inode && i->kernel_pages && outside_mappable(i);
 }
 
+bool outside_may_fill_hole(const struct inode *i, uint64_t start, uint64_t end)
+{
+    return i->c->cfg.write_back_pages && i->outside.holes_end > start && i->outside.holes_start < end && outside_may_be_dirty(i);
+}
+
 bool outside_needs_write_lease(const struct inode *i)
 {
     struct attr attr;
@@ -152,7 +165,7 @@ bool outside_holds_locked_pages(const struct inode *i)
 void outside_data(const struct tc_call *call)
 {
     if (outside_caches(call->file))
-        call->ino->kernel_pages = true;
+        pages_given(call->ino);
 }
 
 static void discarded(void *arg)

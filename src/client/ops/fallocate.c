@@ -5,6 +5,8 @@
 
 #include <sys/stat.h>
 
+#define LARGEST_PAGE (64U << 10)
+
 struct fallocate_call {
     struct writer w;
     uint32_t mode; /* enum tc_fallocate_mode */
@@ -66,7 +68,8 @@ static void fallocate_tick(struct tc_call *call)
         }
         dirty_write(c, i, NULL, 0, (size_t)(n - f->off), f->off);
         takeover_save_write(c, i, NULL, 0, n - f->off, f->off);
-        outside_hole(i, f->off, n); /* The kernel keeps a page that the range covers only in part. */
+        if (i->kernel_pages && (f->off | end) % LARGEST_PAGE != 0) /* The kernel keeps a page that the range covers only in part. */
+            outside_hole(i, f->off, n);
         call->file->dirtied = true;
     }
     i->x->rec->seq++; /* No block may follow, and only a later version replaces a time that utimes has set (PROTOCOL 9.1). */

@@ -2,36 +2,34 @@
 /*
  * Implements client/mapped_stores.h.
  *
- *   invalidate the pages ──► wait until their writeback is buffered ──► update the kernel's permissions if they are outdated ──► done
- *
- * The last step is only for the stores into holes. The invalidation makes the kernel discard the reply to the GETATTR that asks for them,
- * which may be part of a permission check. A rename could not wait for that step, whose probe may need the lock of its directory.
+ *   the kernel writes the pages back ──► wait until their data is buffered, file by file ──► done
  */
 #include "client/mapped_stores.h"
 
-#include "client/inodes/kernel_size.h"
+#include <stdio.h>
+
 #include "client/ops/ops.h"
 
-/* ---- one file ---- */
+/* ---- known files ---- */
 
 struct collect_call {
     struct tc_call call;
-    bool only_holes, invalidated;
-    unsigned updates;
+    struct tc_page_range *ranges; /* Their inodes are pinned. */
+    size_t n_ranges, buffered;
+    bool needs_writeback;
+    int status, failure; /* @failure becomes the status if writeback is impossible. */
 };
 
-static bool may_have_stores(const struct inode *i, bool only_holes)
+static bool may_have_stores(const struct inode *i)
 {
-    return i->c->cfg.write_back_pages && outside_may_be_dirty(i) && (!only_holes || i->outside.holes_end > 0 || i->outside.collecting);
+    return i && i->c->cfg.write_back_pages && (outside_may_be_dirty(i) || i->mapped > 0);
 }
 
-static void pages_invalidated(void *arg)
+static void pages_written(void *arg, bool written)
 {
     struct collect_call *k = arg;
 
-    k->call.ino->outside.collecting = false;
-    waitq_wake(&k->call.ino->io_wq);
-    k->invalidated = true;
+    k->status = written ? 0 : k->failure;
     k->call.busy = false;
     if (k->call.answered)
         call_finish(&k->call, 0);
@@ -39,59 +37,104 @@ static void pages_invalidated(void *arg)
         call_wake(&k->call);
 }
 
-static void pages_invalidate(struct collect_call *k)
-{
-    struct tc_client *c = k->call.c;
-    struct inode *i = k->call.ino;
-    uint64_t off = k->only_holes ? i->outside.holes_start : 0, len = k->only_holes ? i->outside.holes_end - off : UINT64_MAX;
-
-    i->outside.holes_start = i->outside.holes_end = 0;
-    k->call.busy = i->outside.collecting = true;
-    c->cfg.write_back_pages(c->cfg.arg, i->ino, off, len, pages_invalidated, k);
-}
-
-/* A file has one invalidation at a time, because each needs a thread that may wait for a locked page. */
 static void collect_tick(struct tc_call *call)
 {
     struct collect_call *k = container_of(call, struct collect_call, call);
-    struct inode *i = call->ino;
+    struct tc_client *c = call->c;
 
-    k->invalidated = k->invalidated || !may_have_stores(i, k->only_holes);
-    if (k->invalidated ? i->mapped > 0 : i->outside.collecting)
-        call_wait(call, &i->io_wq);
-    else if (!k->invalidated)
-        pages_invalidate(k);
-    else if (!k->only_holes || !kernel_permissions_wait(call, &k->updates))
-        call_finish(call, 0);
+    if (k->needs_writeback) {
+        k->needs_writeback = false;
+        call->busy = true;
+        c->cfg.write_back_pages(c->cfg.arg, k->ranges, k->n_ranges, pages_written, k);
+        return;
+    }
+    for (; k->buffered < k->n_ranges; k->buffered++) {
+        struct inode *i = inode_find(c, k->ranges[k->buffered].ino);
+
+        if (i->mapped > 0) {
+            call_wait(call, &i->io_wq);
+            return;
+        }
+    }
+    call_finish(call, k->status);
 }
 
-static const struct call_kind collect_kind = {
-    .size = sizeof(struct collect_call), .tick = collect_tick, .answer = status_answer, .fini = call_unpin};
-
-static struct tc_call *collect(struct inode *i, bool only_holes, tc_status_fn *fn, void *arg)
+static void collect_fini(struct tc_call *call)
 {
-    struct tc_call *call;
+    struct collect_call *k = container_of(call, struct collect_call, call);
 
-    if (!i || (!may_have_stores(i, only_holes) && i->mapped == 0))
-        return NULL;
-    call = call_new(&i->c->calls, &collect_kind, arg);
-    call->fn.status = fn;
-    container_of(call, struct collect_call, call)->only_holes = only_holes;
-    call_pin(call, i);
-    return call_start(call);
+    for (size_t n = 0; n < k->n_ranges; n++)
+        inode_unpin(call->c, inode_find(call->c, k->ranges[n].ino));
+    free(k->ranges);
+}
+
+static struct collect_call *collect_new(struct tc_client *c, size_t max_ranges, tc_status_fn *fn, void *arg)
+{
+    static const struct call_kind kind = {
+        .size = sizeof(struct collect_call), .tick = collect_tick, .answer = status_answer, .fini = collect_fini};
+    struct collect_call *k = container_of(call_new(&c->calls, &kind, arg), struct collect_call, call);
+
+    k->call.fn.status = fn;
+    k->ranges = tc_calloc(max_ranges, sizeof(*k->ranges));
+    return k;
+}
+
+static void collect_add(struct collect_call *k, struct inode *i, uint64_t start, uint64_t end)
+{
+    inode_pin(i);
+    k->ranges[k->n_ranges++] = (struct tc_page_range){i->ino, start, end};
+    k->needs_writeback = k->needs_writeback || outside_may_be_dirty(i);
 }
 
 struct tc_call *tc_collect_stores(struct tc_client *c, uint64_t ino, tc_status_fn *fn, void *arg)
 {
-    return collect(inode_find(c, ino), false, fn, arg);
+    struct inode *i = inode_find(c, ino);
+    struct collect_call *k;
+
+    if (!may_have_stores(i))
+        return NULL;
+    k = collect_new(c, 1, fn, arg);
+    collect_add(k, i, 0, UINT64_MAX);
+    return call_start(&k->call);
 }
 
-struct tc_call *tc_collect_hole_stores(struct tc_client *c, uint64_t ino, tc_status_fn *fn, void *arg)
+struct tc_call *tc_collect_hole_stores(struct tc_client *c, uint64_t ino, uint64_t off, tc_status_fn *fn, void *arg)
 {
-    return collect(inode_find(c, ino), true, fn, arg);
+    struct inode *i = inode_find(c, ino);
+    struct collect_call *k;
+
+    if (!i || !outside_may_fill_hole(i, off, UINT64_MAX))
+        return NULL;
+    k = collect_new(c, 1, fn, arg);
+    k->failure = -TC_E_OPNOTSUPP;
+    collect_add(k, i, MAX(off, i->outside.holes_start), i->outside.holes_end);
+    return call_start(&k->call);
 }
 
-/* ---- calls that consist of others ---- */
+/* A file that is open several times counts once. */
+static bool stands_for_stores(const struct tc_file *f)
+{
+    return may_have_stores(f->ino) && f == outside_mappable(f->ino);
+}
+
+struct tc_call *tc_collect_all_stores(struct tc_client *c, tc_status_fn *fn, void *arg)
+{
+    struct collect_call *k;
+    size_t n = 0;
+
+    for (const struct tc_file *f = c->outside.mappable; f; f = f->mappable_next)
+        n += stands_for_stores(f);
+    if (n == 0)
+        return NULL;
+    k = collect_new(c, n, fn, arg);
+    for (const struct tc_file *f = c->outside.mappable; f; f = f->mappable_next) {
+        if (stands_for_stores(f))
+            collect_add(k, f->ino, 0, UINT64_MAX);
+    }
+    return call_start(&k->call);
+}
+
+/* ---- the files of a rename ---- */
 
 struct group_call {
     struct tc_call call;
@@ -122,9 +165,9 @@ static struct group_call *group_new(struct tc_client *c, tc_status_fn *fn, void 
     return g;
 }
 
-static void group_collect(struct group_call *g, struct inode *i)
+static void group_collect(struct group_call *g, uint64_t ino)
 {
-    g->pending += collect(i, false, part_done, g) != NULL;
+    g->pending += tc_collect_stores(g->call.c, ino, part_done, g) != NULL;
 }
 
 static void source_found(void *arg, int status, const struct tc_entry *e)
@@ -132,7 +175,7 @@ static void source_found(void *arg, int status, const struct tc_entry *e)
     struct group_call *g = arg;
 
     if (status == 0) {
-        group_collect(g, inode_find(g->call.c, e->ino));
+        group_collect(g, e->ino);
         tc_forget(g->call.c, e->ino, 1);
     }
     part_done(g, status == -TC_E_NOENT ? 0 : status); /* The rename reports that, unless a previous daemon has carried it out. */
@@ -145,32 +188,33 @@ static bool name_is_known(struct tc_client *c, uint64_t parent, const char *name
     return d && dir_find(c, d, name, ret_ino);
 }
 
-struct tc_call *tc_collect_replacement(struct tc_client *c, uint64_t parent, const char *name, uint64_t new_parent, const char *new_name,
-                                       tc_status_fn *fn, void *arg)
+static void group_collect_name(struct group_call *g, uint64_t parent, const char *name)
 {
+    uint64_t ino;
+
+    if (name_is_known(g->call.c, parent, name, &ino)) {
+        group_collect(g, ino);
+    } else {
+        g->pending++;
+        (void)tc_lookup(g->call.c, parent, name, source_found, g);
+    }
+}
+
+struct tc_call *tc_collect_replacement(struct tc_client *c, uint64_t parent, const char *name, uint64_t new_parent, const char *new_name,
+                                       uint32_t flags, tc_status_fn *fn, void *arg)
+{
+    bool exchange = flags & RENAME_EXCHANGE;
     struct group_call *g;
     uint64_t ino;
 
-    if (!c->outside.mappable || (name_is_known(c, new_parent, new_name, &ino) && !ino))
+    if (!c->outside.mappable || (flags & RENAME_NOREPLACE) || (name_is_known(c, new_parent, new_name, &ino) && !ino))
         return NULL;
-    if (name_is_known(c, parent, name, &ino))
+    if (!exchange && name_is_known(c, parent, name, &ino))
         return tc_collect_stores(c, ino, fn, arg);
     g = group_new(c, fn, arg);
-    (void)tc_lookup(c, parent, name, source_found, g);
-    return &g->call;
-}
-
-struct tc_call *tc_collect_all_stores(struct tc_client *c, tc_status_fn *fn, void *arg)
-{
-    struct group_call *g;
-
-    if (!c->outside.mappable)
-        return NULL;
-    g = group_new(c, fn, arg);
-    for (const struct tc_file *f = c->outside.mappable; f; f = f->mappable_next) {
-        if (f == outside_mappable(f->ino))
-            group_collect(g, f->ino);
-    }
+    group_collect_name(g, parent, name);
+    if (exchange)
+        group_collect_name(g, new_parent, new_name);
     part_done(g, 0);
     return &g->call;
 }

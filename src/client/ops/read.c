@@ -92,10 +92,15 @@ static void iov_zero(struct read_call *r, size_t len)
     }
 }
 
+static bool fills_pages(const struct read_call *r)
+{
+    return r->call.file && r->call.file->mapped;
+}
+
 /* The answer continues with a hole of @len bytes. */
 static void iov_hole(struct read_call *r, size_t len)
 {
-    if (outside_caches(r->call.file))
+    if (fills_pages(r))
         outside_hole(r->call.ino, r->off + r->got, r->off + r->got + len);
     iov_zero(r, len);
 }
@@ -360,7 +365,7 @@ static void read_done(struct read_call *r, size_t n)
         inode_attr(r->call.ino, r->attr);
     else
         readahead_passed(c, r->call.file, r->off + n);
-    if (outside_caches(r->call.file)) /* A page that is larger than a block reaches beyond the end of the file, which may grow. */
+    if (fills_pages(r)) /* A page that is larger than a block reaches beyond the end of the file, which may grow. */
         outside_hole(r->call.ino, (r->off + n + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE, r->off + r->len);
     outside_data(&r->call);
     c->stats.reads++;

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The paths on which the kernel acts on its cached size, in circumstances that tests/differential does not draw: a daemon that cannot see
-its callers, a mount that has been moved or detached, and mappings under byte-range locks.
+its callers, a mount that has been moved or detached, mappings under byte-range locks, and the writeback of their pages.
 """
+import concurrent.futures
 import contextlib
 import ctypes
 import errno
@@ -358,9 +359,103 @@ def is_cached(fd):
     return bool(resident.value & 1)
 
 
+@contextlib.contextmanager
+def sparse_mapping(path, size):
+    with opened(path, os.O_RDWR | os.O_CREAT) as fd:
+        os.ftruncate(fd, size)
+        with mmap.mmap(fd, size) as mapping:
+            yield fd, mapping
+
+
+def read_directly(source, mapping, disturb, mount):
+    """Calls @disturb again and again during the read. A deadlock can only be ended by aborting the mount."""
+    def disturber():
+        while not reading.done():
+            disturb()
+
+    with opened(source, os.O_RDONLY | os.O_DIRECT) as fd, concurrent.futures.ThreadPoolExecutor() as pool:
+        reading = pool.submit(os.preadv, fd, [mapping], 0)
+        disturbing = pool.submit(disturber)
+        if concurrent.futures.wait([reading, disturbing], 60).not_done:
+            mount.abort()
+        assert reading.result() == len(mapping)
+        disturbing.result()
+
+
+@suite.case
+def direct_read_into_mapping(c, near, far):
+    """The pages are pinned meanwhile. If they were invalidated, the data would go to pages that no longer belong to the file."""
+    data = b'x' * 8 * MIB
+    write(far.path + '/source', data)
+    for n, source in enumerate((far, near) * 2):
+        with sparse_mapping('%s/pinned%d' % (near.path, n), len(data)) as (fd, mapping):
+            read_directly(source.path + '/source', mapping,
+                          lambda: (os.fstat(fd), os.lseek(fd, 0, os.SEEK_HOLE), os.utime(fd, (1, 1))), near)
+            mapping.flush()
+        assert content('%s/pinned%d' % (far.path, n)) == data
+
+
+@suite.case
+def writeback_keeps_pages(c, near, far):
+    """A daemon that may not open files by handle has to use another way. The root directory is locked during the rename."""
+    weak = Mount(c, c.dir + '/weak')
+    weak.args = ['setpriv', '--bounding-set=-dac_read_search', *weak.args]
+    c.mounts.append(weak)
+    for mount in (near, weak.mount()):
+        name = '/kept-' + os.path.basename(mount.path)
+        write(mount.path + name, 'old')
+        with sparse_mapping(mount.path + name + '.new', MIB) as (fd, mapping):
+            mapping[:3] = b'new'
+            assert os.fstat(fd).st_blocks > 0 and is_cached(fd)
+            assert (os.lseek(fd, 0, os.SEEK_DATA), os.lseek(fd, 0, os.SEEK_HOLE)) == (0, mmap.PAGESIZE) and is_cached(fd)
+            mapping[:3] = b'NEW'
+            os.rename(mount.path + name + '.new', mount.path + name)
+            assert is_cached(fd)
+            os.utime(fd, (1, 1))
+            os.mkdir(mount.path + '/.snapshots' + name)
+            assert is_cached(fd) and content(far.path + name)[:3] == b'NEW'
+    weak.umount()
+
+
+@suite.case
+def stores_on_covered_mount(c, near, far):
+    """The daemon cannot have the pages written back, so it must not report any hole."""
+    with sparse_mapping(near.path + '/unreachable', MIB) as (fd, mapping):
+        sh('mount -t tmpfs cover ' + near.path)
+        try:
+            mapping[MIB // 2] = 1
+            assert os.lseek(fd, MIB // 2, os.SEEK_DATA) == MIB // 2 and os.lseek(fd, MIB // 2, os.SEEK_HOLE) > MIB // 2
+        finally:
+            sh('umount ' + near.path)
+
+
+@suite.case
+def writeback_beside_stalled_read(c, near, far):
+    """Nothing waits for a page that is locked under a READ."""
+    with opened(far.path + '/stalled', os.O_WRONLY | os.O_CREAT) as fd:
+        os.pwrite(fd, b'x', 8 * MIB)
+        os.ftruncate(fd, 16 * MIB)
+        os.fsync(fd)
+    os.mkdir(near.path + '/unrelated')
+    nodes = [daemon for name, daemon in c.daemons.items() if name.startswith('storage')]
+    with opened(near.path + '/stalled', os.O_RDWR) as fd, concurrent.futures.ThreadPoolExecutor() as pool:
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)
+        assert os.pread(fd, 1, 0) == os.pread(fd, 1, 15 * MIB) == bytes(1)
+        try:
+            for node in nodes:
+                node.signal(signal.SIGSTOP)
+            os.posix_fadvise(fd, 8 * MIB, 1, os.POSIX_FADV_WILLNEED)
+            pool.submit(os.fstat, fd).result(60)
+            pool.submit(os.mkdir, near.path + '/unrelated/.snapshots/stalled').result(60)
+        finally:
+            for node in nodes:
+                node.signal(signal.SIGCONT)
+        assert os.pread(fd, 1, 8 * MIB) == b'x'
+
+
 CASES = [failed_writes, bad_buffer, overwrite_beside_append, permissions_of_growing_file, moved_mount, detached_mount, bound_mount,
          slow_followers, mapping_follows_fstat, stores_to_one_page, stores_under_concurrent_locks, mapped_after_locking,
-         locks_beyond_the_end]
+         locks_beyond_the_end, direct_read_into_mapping, writeback_keeps_pages, stores_on_covered_mount, writeback_beside_stalled_read]
 
 
 def main():
