@@ -463,6 +463,58 @@ START_TEST(unknown_lock_lease)
 }
 END_TEST
 
+/* It holds a shared lock for a second, during which the other client cannot get the lock delegation. */
+static void passing_locker(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct file_lock l = {.owner = 3, .end = LOCK_END, .family = LOCK_FLOCK, .type = LOCK_SHARED};
+    struct tc_file *f = NULL;
+
+    ck_assert(actor_ready(a) && a_open(a, s->ino, TC_OPEN_READ, &f) == 0 && a_lock(a, f, &l, 0) == 0);
+    actor_sleep(a, NS_PER_S);
+    l.type = LOCK_UNLOCK;
+    ck_assert_int_eq(a_lock(a, f, &l, 0), 0);
+}
+
+static void unlocker(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct file_lock l = {.owner = 1, .end = 99, .type = LOCK_UNLOCK};
+
+    s->ended = actor_ready(a) && a_lock(a, tc_file_of(a->cl->tc, it.number), &l, 0) == 0;
+}
+
+/* The same if the lost reply is that of an unlock, which grants the delegation if only this client's locks remain. */
+START_TEST(unlock_has_granted_the_lock_delegation)
+{
+    struct scene s = {.ttl_ms = 10000};
+    struct client *cl;
+
+    begin(&s, 2);
+    cl = &s.c->clients[0];
+    it.len = 10;
+    actor_new(cl, writer, &s);
+    ck_assert(scene_wait(&s, &s.written, 3000));
+    actor_new(&s.c->clients[1], passing_locker, &s);
+    scene_run(&s, 300);
+    actor_new(cl, patient_locker, &s);
+    scene_run(&s, 2000);
+    ck_assert(s.ended);
+    s.ended = false;
+    s.holds[0] = (struct hold){MSG_LOCK, WIRE_REPLY, cl->node, UINT64_MAX, 100};
+    actor_new(cl, unlocker, &s);
+    scene_run(&s, 50);
+    actor_new(&s.c->clients[1], other_locker, &s);
+    scene_run(&s, 50);
+    s.holds[0].times = 0;
+    s.holds[1] = (struct hold){MSG_RECALL, WIRE_NOTICE, cl->node, 500 * NS_PER_MS, 100};
+    another_process(&s);
+    actor_new(cl, unlocker, &s);
+    ck_assert(scene_wait(&s, &s.ended, 3000));
+    ck_assert(scene_wait(&s, &s.replaced, 3000));
+}
+END_TEST
+
 static void late_writer(struct actor *a)
 {
     struct scene *s = a->arg;
@@ -1002,6 +1054,7 @@ int main(void)
                                   made_once_in_another_session, granted,
                                   lock_under_way,
                                   unknown_lock_lease,
+                                  unlock_has_granted_the_lock_delegation,
                                   unknown_x,
                                   cluster_id_before_the_first_map,
                                   first_batch,

@@ -336,7 +336,7 @@ void locks_resume(struct tc_client *c, struct inode *i, const struct lock_table 
     }
     st->local = st->owes = local;
     st->recalled = local; /* The previous process may have returned the delegation, and repeating that is harmless. */
-    st->undecided = st->busy = st->maybe.n > 0;
+    st->undecided = st->busy = st->maybe.n > 0 || (!local && st->own.n > 0); /* An unlock may have been in flight too. */
     lock_state_changed(st); /* This replaces the record that @own and @maybe point into. */
     if (i->locks)
         unlock_left(c, i, &i->locks->own);
