@@ -19,3 +19,6 @@ struct tc_call *tc_collect_replacement(struct tc_client *c, uint64_t parent, con
                                        uint32_t flags, tc_status_fn *fn, void *arg);
 /* Those of every file, because the client does not know which of them lie below a directory. */
 struct tc_call *tc_collect_all_stores(struct tc_client *c, tc_status_fn *fn, void *arg);
+
+/* Whether any file is open for reading and writing, as a shared writable mapping requires. */
+bool tc_may_have_mappings(const struct tc_client *c);

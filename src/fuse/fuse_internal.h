@@ -133,6 +133,7 @@ struct tc_mount {
     uint64_t probes_started;
     uint64_t unreachable; /* the last inode for which a failed probe was logged */
     struct size_raise *raises;
+    struct direct_reply *direct_replies;
     struct page_writeback *write_backs;
     uint32_t write_backs_started;
     bool write_back_failed; /* The last one did, and that has been logged. */

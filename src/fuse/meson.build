@@ -12,6 +12,7 @@ fuse_sources = files(
   'presession.c',
   'proc.c',
   'dentry_expiry.c',
+  'direct_reply.c',
   'files.c',
   'guarded_ops.c',
   'file_handles.c',

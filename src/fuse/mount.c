@@ -6,6 +6,7 @@
  * 3.14 hides can be read, and the INIT reply can be completed with flags that it never sends.
  */
 #include "fuse/dentry_expiry.h"
+#include "fuse/direct_reply.h"
 #include "fuse/fuse_internal.h"
 
 #include <fcntl.h>
@@ -564,5 +565,6 @@ void mount_free(struct tc_mount *m)
     free(TAKE(m->recent_callers));
     size_free(m);
     page_writebacks_free(m);
+    direct_replies_free(m);
     truncations_free(m);
 }

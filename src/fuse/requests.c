@@ -10,6 +10,7 @@
 
 #include "common/env/takeover_memory.h"
 #include "fuse/accounting.h"
+#include "fuse/direct_reply.h"
 #include "fuse/mount_record.h"
 
 #define ANSWER_MAX 256u /* The reply to a CREATE is the longest that is recorded. */
@@ -179,12 +180,22 @@ ssize_t request_answer(struct tc_mount *m, int fd, const struct iovec *iov, int 
     }
     if (out->unique)
         m->kept->answered_at = env_now(m->env);
+    if (t && direct_reply_start(m, t, iov, count))
+        return (ssize_t)out->len;
     n = writev(fd, iov, count);
     err = errno;
     if (t)
         leave(m, t);
     errno = err;
     return n;
+}
+
+void request_answered(struct tc_mount *m, uint64_t unique)
+{
+    struct pending_request *t = request_find(m, unique);
+
+    if (t) /* Otherwise the mount has been stopped. */
+        leave(m, t);
 }
 
 void request_reply(struct tc_mount *m, uint64_t unique, int err, const void *body, size_t len)

@@ -52,6 +52,8 @@ struct pending_request *request_find(const struct tc_mount *m, uint64_t unique);
 ssize_t request_answer(struct tc_mount *m, int fd, const struct iovec *iov, int count);
 /* The same for a reply that consists of the errno @err or of @body. */
 void request_reply(struct tc_mount *m, uint64_t unique, int err, const void *body, size_t len);
+/* Frees a request whose reply another thread has sent. */
+void request_answered(struct tc_mount *m, uint64_t unique);
 /* Resends the recorded replies of the previous daemon, and calls @again for each of its unanswered requests, in order. */
 void requests_restore(struct tc_mount *m, int fd, void (*again)(struct tc_mount *m, struct pending_request *t));
 void requests_free(struct tc_mount *m); /* The records remain for the next daemon. */

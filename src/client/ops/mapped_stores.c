@@ -10,6 +10,11 @@
 
 #include "client/ops/ops.h"
 
+bool tc_may_have_mappings(const struct tc_client *c)
+{
+    return c->outside.mappable != NULL;
+}
+
 /* ---- known files ---- */
 
 struct collect_call {

@@ -396,6 +396,16 @@ def direct_read_into_mapping(c, near, far):
 
 
 @suite.case
+def direct_read_during_recalls(c, near, far):
+    """The read must end. Its data may be lost, as docs/reference/known-problems.md says."""
+    write(far.path + '/recalled-source', b'x' * 8 * MIB)
+    for n in range(4):
+        name = '/recalled%d' % n
+        with sparse_mapping(near.path + name, 8 * MIB) as (_, mapping), opened(far.path + name, os.O_WRONLY) as theirs:
+            read_directly(near.path + '/recalled-source', mapping, lambda: (os.pwrite(theirs, b'y', 9 * MIB), time.sleep(0.02)), near)
+
+
+@suite.case
 def writeback_keeps_pages(c, near, far):
     """A daemon that may not open files by handle has to use another way. The root directory is locked during the rename."""
     weak = Mount(c, c.dir + '/weak')
@@ -455,7 +465,8 @@ def writeback_beside_stalled_read(c, near, far):
 
 CASES = [failed_writes, bad_buffer, overwrite_beside_append, permissions_of_growing_file, moved_mount, detached_mount, bound_mount,
          slow_followers, mapping_follows_fstat, stores_to_one_page, stores_under_concurrent_locks, mapped_after_locking,
-         locks_beyond_the_end, direct_read_into_mapping, writeback_keeps_pages, stores_on_covered_mount, writeback_beside_stalled_read]
+         locks_beyond_the_end, direct_read_into_mapping, direct_read_during_recalls, writeback_keeps_pages, stores_on_covered_mount,
+         writeback_beside_stalled_read]
 
 
 def main():
