@@ -144,7 +144,11 @@ bool outside_may_be_dirty(const struct inode *i)
 
 bool outside_may_fill_hole(const struct inode *i, uint64_t start, uint64_t end)
 {
-    return i->c->cfg.write_back_pages && i->outside.holes_end > start && i->outside.holes_start < end && outside_may_be_dirty(i);
+    if (!i->c->cfg.write_back_pages)
+        return false;
+    if (i->c->purges_before > 0) /* Nothing is known about the pages of the previous daemon until they are gone. */
+        return outside_mappable(i) != NULL;
+    return i->outside.holes_end > start && i->outside.holes_start < end && outside_may_be_dirty(i);
 }
 
 bool outside_needs_write_lease(const struct inode *i)

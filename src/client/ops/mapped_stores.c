@@ -25,9 +25,14 @@ struct collect_call {
     int status, failure; /* @failure becomes the status if writeback is impossible. */
 };
 
+static bool may_be_dirty(const struct inode *i)
+{
+    return outside_may_be_dirty(i) || outside_may_fill_hole(i, 0, UINT64_MAX);
+}
+
 static bool may_have_stores(const struct inode *i)
 {
-    return i && i->c->cfg.write_back_pages && (outside_may_be_dirty(i) || i->mapped > 0);
+    return i && i->c->cfg.write_back_pages && (may_be_dirty(i) || i->mapped > 0);
 }
 
 static void pages_written(void *arg, bool written)
@@ -88,7 +93,7 @@ static void collect_add(struct collect_call *k, struct inode *i, uint64_t start,
 {
     inode_pin(i);
     k->ranges[k->n_ranges++] = (struct tc_page_range){i->ino, start, end};
-    k->needs_writeback = k->needs_writeback || outside_may_be_dirty(i);
+    k->needs_writeback = k->needs_writeback || may_be_dirty(i);
 }
 
 struct tc_call *tc_collect_stores(struct tc_client *c, uint64_t ino, tc_status_fn *fn, void *arg)
@@ -112,7 +117,10 @@ struct tc_call *tc_collect_hole_stores(struct tc_client *c, uint64_t ino, uint64
         return NULL;
     k = collect_new(c, 1, fn, arg);
     k->failure = -TC_E_OPNOTSUPP;
-    collect_add(k, i, MAX(off, i->outside.holes_start), i->outside.holes_end);
+    if (c->purges_before > 0)
+        collect_add(k, i, off, UINT64_MAX);
+    else
+        collect_add(k, i, MAX(off, i->outside.holes_start), i->outside.holes_end);
     return call_start(&k->call);
 }
 

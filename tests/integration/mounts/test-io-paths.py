@@ -463,10 +463,19 @@ def writeback_beside_stalled_read(c, near, far):
         assert os.pread(fd, 1, 8 * MIB) == b'x'
 
 
+@suite.case
+def stores_across_takeover(c, near, far):
+    """The next daemon answers before it has invalidated the last of the dirty pages."""
+    with sparse_mapping(near.path + '/inherited', 8 * MIB) as (fd, mapping):
+        mapping[:] = b'x' * len(mapping)
+        os.kill(near.served_by(), signal.SIGKILL)
+        assert os.lseek(fd, len(mapping) - 1, os.SEEK_DATA) == len(mapping) - 1
+
+
 CASES = [failed_writes, bad_buffer, overwrite_beside_append, permissions_of_growing_file, moved_mount, detached_mount, bound_mount,
          slow_followers, mapping_follows_fstat, stores_to_one_page, stores_under_concurrent_locks, mapped_after_locking,
          locks_beyond_the_end, direct_read_into_mapping, direct_read_during_recalls, writeback_keeps_pages, stores_on_covered_mount,
-         writeback_beside_stalled_read]
+         writeback_beside_stalled_read, stores_across_takeover]
 
 
 def main():
