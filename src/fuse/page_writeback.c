@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "common/env/page_cache.h"
 #include "fuse/location.h"
 #include "fuse/mount_record.h"
 #include "fuse/notify_gate.h"
@@ -39,10 +40,9 @@ struct page_writeback {
 /* Returns the file's descriptor, or -1 if its pages have not been written. O_NONBLOCK avoids waiting for the holder of an F_SETLEASE. */
 static int write_range(const struct tc_mount *m, int root, const struct tc_page_range *r)
 {
-    const unsigned flags = SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
     int fd = location_open_handle_at(m, root, r->ino, O_RDONLY | O_NONBLOCK);
 
-    if (fd < 0 || sync_file_range(fd, (off_t)r->start, r->end > INT64_MAX ? 0 : (off_t)(r->end - r->start), flags) == 0)
+    if (fd < 0 || page_cache_write_range(fd, r->start, r->end))
         return fd;
     (void)close(fd);
     return -1;
@@ -57,7 +57,7 @@ static void write_ranges(struct page_writeback *w, int root)
             (void)close(fd);
         fd = write_range(w->m, root, &w->ranges[n]);
     }
-    atomic_store(&w->error, fd >= 0 || syncfs(root) == 0 ? 0 : errno);
+    atomic_store(&w->error, fd >= 0 || page_cache_write_mount(root) ? 0 : errno);
     (void)close(root);
     if (fd >= 0) /* This comes last, because before Linux 5.16 it takes the file's lock, which a request for that one file holds. */
         (void)close(fd);

@@ -23,6 +23,7 @@
 #include <xxhash.h>
 
 #include "common/env/block_device.h"
+#include "common/env/page_cache.h"
 #include "common/env/vfs.h"
 
 #define PWRITEV_BATCH 64 /* iovecs per system call */
@@ -526,4 +527,16 @@ struct vfs *vfs_posix(void)
     static struct vfs v = {&posix_ops};
 
     return &v;
+}
+
+bool page_cache_write_range(int fd, uint64_t start, uint64_t end)
+{
+    const unsigned flags = SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
+
+    return sync_file_range(fd, (off_t)start, end > INT64_MAX ? 0 : (off_t)(end - start), flags) == 0;
+}
+
+bool page_cache_write_mount(int fd)
+{
+    return syncfs(fd) == 0;
 }
