@@ -25,12 +25,6 @@ static bool is_direct_read(const struct request *q)
     return in.read_flags & FUSE_READ_LOCKOWNER;
 }
 
-/* Only the loop starts these threads, so none can begin during a reply that it sends itself. */
-static bool may_hold_dirty_page(const struct tc_mount *m)
-{
-    return (m->pieces || m->probes || m->write_backs) && tc_may_have_mappings(m->client);
-}
-
 static void reply_run(struct env_job *j)
 {
     struct direct_reply *r = container_of(j, struct direct_reply, job);
@@ -53,12 +47,13 @@ bool direct_reply_start(struct tc_mount *m, const struct pending_request *t, con
     const struct fuse_out_header *out = iov[0].iov_base;
     struct direct_reply *r;
 
-    if (!is_direct_read(t->q) || !may_hold_dirty_page(m))
+    if (!is_direct_read(t->q) || !tc_may_have_mappings(m->client))
         return false;
     r = tc_malloc(sizeof(*r) + out->len);
     *r = (struct direct_reply){.job = {.run = reply_run, .done = reply_done}, .m = m, .unique = t->unique};
     r->len = iov_gather(r->bytes, out->len, iov, count);
     DL_APPEND(m->direct_replies, r);
+    /* Replies must not wait for each other, because unanswered READs can occupy all of the slots that the WRITE needs. */
     env_job_submit(m->env, &m->pages_queue, &r->job);
     return true;
 }

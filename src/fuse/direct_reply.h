@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sends the reply to a direct READ from another thread while the event loop could deadlock on it (docs/internals/FUSE.md 3.2).
+ * Sends the reply to a direct READ from another thread while any file may be mapped writable (docs/internals/FUSE.md 3.2).
  *
- * The kernel locks the reader's pages within the write of such a reply. They may belong to a mapping of a file on this mount, and one of
- * the daemon's threads may hold their lock until the loop has answered their writeback.
+ * The kernel locks the reader's pages within the write of such a reply. They may belong to a mapping of a file on this mount, and a store,
+ * an msync or an invalidation may hold their lock until the event loop has answered their writeback.
  */
 #pragma once
 

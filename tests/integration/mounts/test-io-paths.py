@@ -367,7 +367,7 @@ def sparse_mapping(path, size):
             yield fd, mapping
 
 
-def read_directly(source, mapping, disturb, mount):
+def read_directly(source, mapping, disturb, mount, disturbers=1):
     """Calls @disturb again and again during the read. A deadlock can only be ended by aborting the mount."""
     def disturber():
         while not reading.done():
@@ -375,11 +375,12 @@ def read_directly(source, mapping, disturb, mount):
 
     with opened(source, os.O_RDONLY | os.O_DIRECT) as fd, concurrent.futures.ThreadPoolExecutor() as pool:
         reading = pool.submit(os.preadv, fd, [mapping], 0)
-        disturbing = pool.submit(disturber)
-        if concurrent.futures.wait([reading, disturbing], 60).not_done:
+        disturbing = [pool.submit(disturber) for _ in range(disturbers)]
+        if concurrent.futures.wait([reading, *disturbing], 60).not_done:
             mount.abort()
         assert reading.result() == len(mapping)
-        disturbing.result()
+        for future in disturbing:
+            future.result()
 
 
 @suite.case
@@ -403,6 +404,22 @@ def direct_read_during_recalls(c, near, far):
         name = '/recalled%d' % n
         with sparse_mapping(near.path + name, 8 * MIB) as (_, mapping), opened(far.path + name, os.O_WRONLY) as theirs:
             read_directly(near.path + '/recalled-source', mapping, lambda: (os.pwrite(theirs, b'y', 9 * MIB), time.sleep(0.02)), near)
+
+
+@suite.case
+def direct_read_during_msync(c, near, far):
+    """A store or an msync keeps a page locked until an earlier writeback of that page has been answered."""
+    def store_and_sync():
+        ctypes.memset(address, data[0], len(data))
+        assert libc.msync(address, ctypes.c_size_t(len(data)), 4) == 0  # MS_SYNC; mmap.flush() would block the other threads.
+
+    data = b'x' * 8 * MIB
+    write(far.path + '/synced-source', data)
+    with sparse_mapping(near.path + '/synced', len(data)) as (_, mapping):
+        address = ctypes.c_void_p(ctypes.addressof(ctypes.c_char.from_buffer(mapping)))
+        for _ in range(4):
+            read_directly(near.path + '/synced-source', mapping, store_and_sync, near, disturbers=2)
+    assert content(far.path + '/synced') == data
 
 
 @suite.case
@@ -474,8 +491,8 @@ def stores_across_takeover(c, near, far):
 
 CASES = [failed_writes, bad_buffer, overwrite_beside_append, permissions_of_growing_file, moved_mount, detached_mount, bound_mount,
          slow_followers, mapping_follows_fstat, stores_to_one_page, stores_under_concurrent_locks, mapped_after_locking,
-         locks_beyond_the_end, direct_read_into_mapping, direct_read_during_recalls, writeback_keeps_pages, stores_on_covered_mount,
-         writeback_beside_stalled_read, stores_across_takeover]
+         locks_beyond_the_end, direct_read_into_mapping, direct_read_during_recalls, direct_read_during_msync, writeback_keeps_pages,
+         stores_on_covered_mount, writeback_beside_stalled_read, stores_across_takeover]
 
 
 def main():
