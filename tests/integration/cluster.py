@@ -201,7 +201,17 @@ class Daemon:
             return words.encode() in f.read()
 
     def signal(self, sig):
+        """After SIGSTOP, the other threads keep serving until one has been scheduled to take the signal, so this waits for that."""
         self.proc.send_signal(sig)
+        if sig == signal.SIGSTOP:
+            wait_until('the stop of ' + self.name, lambda: not self.alive() or self.has_stopped_thread(), 60, every=0.001)
+
+    def has_stopped_thread(self):
+        for path in glob.glob('/proc/%d/task/*/stat' % self.proc.pid):
+            with open(path) as f:
+                if f.read().rpartition(')')[2].split()[0] in 'Tt':
+                    return True
+        return False
 
     def kill(self):
         if self.alive():
