@@ -247,11 +247,58 @@ START_TEST(a_metadata_operation_is_sent_once)
 }
 END_TEST
 
+static void page_accepted(void *arg TC_UNUSED, int status, size_t len TC_UNUSED, uint64_t off TC_UNUSED)
+{
+    ck_assert_int_eq(status, 0);
+}
+
+/* The kernel writes back a mapping that is larger than the buffer, twice as fast as the link can carry it. */
+static void mapper(struct actor *a)
+{
+    static const uint8_t page[MIB];
+    struct tc_file *f;
+
+    a->cl->tc->dirty_max = t.size / 4;
+    ck_assert_int_eq(a_open(a, t.s.ino, TC_OPEN_READ | TC_OPEN_WRITE, &f), 0);
+    for (uint64_t at = 0; !t.s.ended; at = (at + MIB) % t.size) {
+        struct buf *data = buf_copy(page, sizeof page);
+
+        ck_assert_msg(t.link_bytes < 16 * t.size, "the other writer starves");
+        (void)tc_write_mapped(a->cl->tc, t.s.ino, data, 0, MIB, at, page_accepted, NULL);
+        buf_unref(data);
+        actor_sleep(a, MIB * t.ns_per_byte / 2);
+    }
+    a_release(a, f, a->cl->kills);
+}
+
+static void writer_beside_mapping(struct actor *a)
+{
+    static const uint8_t data[MIB];
+    struct tc_file *f;
+
+    ck_assert(a_make(a, tc_client_root(a->cl->tc), "other", S_IFREG | 0644, false) == 0 && a_open(a, a->ino, TC_OPEN_WRITE, &f) == 0);
+    actor_new(a->cl, mapper, NULL);
+    while (a->cl->tc->dirty_bytes < t.size)
+        actor_sleep(a, NS_PER_MS);
+    for (uint64_t n = 0; n < 4; n++)
+        ck_assert_int_eq(a_write(a, f, data, n % 2 ? MIB : 1, n * MIB, false), 0);
+    a_release(a, f, a->cl->kills);
+    t.s.ended = true;
+}
+
+START_TEST(a_busy_mapping_does_not_starve_writers)
+{
+    begin(2, GIGABIT, 8 * MIB);
+    run(WRITER, writer_beside_mapping);
+    cluster_free(t.s.c);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {at_20_ms, at_100_ms, slow_link, a_node_is_frozen, short_ranges_fetch_little,
                                   an_idle_stream_gives_up_its_window, a_metadata_operation_is_sent_once, very_slow_link,
-                                  small_files_on_a_very_slow_link};
+                                  small_files_on_a_very_slow_link, a_busy_mapping_does_not_starve_writers};
 
     return cases_run("streams", tests, ARRAY_SIZE(tests));
 }

@@ -378,7 +378,7 @@ void dirty_list_update(struct tc_client *c, struct inode *i)
 }
 
 /* The takeover state also holds the requests that wait here, so it alone never stops all writing. */
-bool dirty_has_room(struct tc_client *c, uint64_t len)
+static bool fits(struct tc_client *c, uint64_t len)
 {
     uint64_t data = c->dirty_bytes + c->tail_bytes;
     uint64_t beside = (uint64_t)c->n_flights * FLIGHT_COST + takeover_heap_bytes(c);
@@ -388,6 +388,34 @@ bool dirty_has_room(struct tc_client *c, uint64_t len)
     if (data + beside + len > c->dirty_max)
         return false;
     return !c->link.keep || data < c->dirty_max / 4 || !takeover_mem_is_full(c->link.keep, len);
+}
+
+bool dirty_has_room(struct tc_client *c, uint64_t len)
+{
+    return c->room_credit > 0 || fits(c, len);
+}
+
+/*
+ * Mapped pages never wait, so they can keep the buffer full indefinitely. Once they have overtaken a waiting write, such writes get half of
+ * the memory that is freed, until one of them fits again. They thus add less than what leaves, and nothing while storage is unavailable.
+ */
+void dirty_admit(struct tc_client *c, uint64_t len, bool mapped)
+{
+    if (mapped) {
+        c->room_overtaken = c->room_overtaken || c->room_wq.head;
+    } else if (c->room_overtaken && !fits(c, len)) {
+        c->room_credit -= (int64_t)(len + BLOCK_SIZE + FLIGHT_COST);
+    } else {
+        c->room_overtaken = false;
+        c->room_credit = 0;
+    }
+}
+
+void dirty_room_freed(struct tc_client *c, uint64_t len)
+{
+    if (c->room_overtaken)
+        c->room_credit = MIN(c->room_credit + (int64_t)(len / 2), (int64_t)(c->dirty_max / 4));
+    waitq_wake(&c->room_wq);
 }
 
 void dirty_write(struct tc_client *c, struct inode *i, struct buf *data, size_t data_off, size_t len, uint64_t off)

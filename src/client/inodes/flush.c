@@ -276,6 +276,7 @@ static void flight_all_done(struct qwrite *w, bool all)
     struct flight *f = container_of(w, struct flight, w);
     struct inode *i = f->ino;
     struct tc_client *c = i->c;
+    uint64_t bytes = w->zero ? 0 : (uint64_t)w->count * BLOCK_SIZE;
 
     ASSERT(f->done && i->n_tails > 0);
     block_count_end(c, f, !all);
@@ -284,8 +285,8 @@ static void flight_all_done(struct qwrite *w, bool all)
     DL_DELETE(i->tails, f);
     i->n_tails--;
     c->n_flights--;
-    c->tail_bytes -= w->zero ? 0 : (uint64_t)w->count * BLOCK_SIZE;
-    waitq_wake(&c->room_wq);
+    c->tail_bytes -= bytes;
+    dirty_room_freed(c, bytes);
     flight_free(f);
     early_release_progress(c, i);
     inode_unpin(c, i);

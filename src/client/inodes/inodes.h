@@ -553,6 +553,8 @@ struct tc_client {
     struct extent *clean_lru;
     struct env_timer age_timer;
     struct waitq room_wq;
+    bool room_overtaken; /* Mapped pages have passed the calls in room_wq (dirty_admit()). */
+    int64_t room_credit; /* While this is positive, those calls may write although the buffer is full. */
     unsigned mapped; /* of all inodes */
     struct fetch *fetches; /* running */
 
@@ -771,8 +773,10 @@ void dirty_write(struct tc_client *c, struct inode *i, struct buf *data, size_t 
 void dirty_anew(struct tc_client *c, struct inode *i, struct buf *data, uint64_t block);
 bool local_anew(const struct inode *i, uint64_t block); /* is what local_block() has such a block? */
 void dirty_add_clean(struct tc_client *c, struct inode *i, uint64_t block, const uint8_t *data);
-/* Do @len more bytes of written data fit into the memory limit? */
+/* May @len more bytes of written data be buffered now? */
 bool dirty_has_room(struct tc_client *c, uint64_t len);
+void dirty_admit(struct tc_client *c, uint64_t len, bool mapped); /* A write is about to be buffered. */
+void dirty_room_freed(struct tc_client *c, uint64_t len);         /* A flight has released its data. */
 void dirty_truncate(struct tc_client *c, struct inode *i, uint64_t size);
 void dirty_list_update(struct tc_client *c, struct inode *i); /* removes @i from c->dirty_list if nothing is dirty */
 void dirty_drop(struct tc_client *c, struct inode *i); /* everything, without writing */

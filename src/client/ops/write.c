@@ -358,6 +358,7 @@ static void write_apply(struct write_call *w, uint64_t off)
         takeover_save_append(c, w->data, off);
     if (w->direct)
         series_writing(w->w.call.file);
+    dirty_admit(c, w->len, w->w.mapped);
     dirty_write(c, i, w->data, w->data_off, w->len, off);
     takeover_save_write(c, i, w->data, w->data_off, w->len, off);
     if (w->w.mapped)
