@@ -515,6 +515,57 @@ START_TEST(unlock_has_granted_the_lock_delegation)
 }
 END_TEST
 
+enum { SHORTER = 5000 };
+
+static void shortener(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    s->ended = a_truncate(a, s->ino, SHORTER) == 0;
+}
+
+static void any_reader(struct actor *a)
+{
+    ck_assert(actor_ready(a));
+    (void)read_file(a, LEN);
+}
+
+static void extends_with_zeros(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert(actor_ready(a));
+    ck_assert_int_eq(a_truncate(a, s->ino, LEN), 0);
+    ck_assert_int_eq(read_file(a, LEN), 0);
+    ck_assert(a->len == LEN && a->data[SHORTER - 1] == 'a' && a->data[SHORTER] == 0);
+    s->replaced = true;
+}
+
+/* A recall flushes the last block while a truncation is unanswered. The next daemon must not write its old tail again. */
+START_TEST(truncated_block_is_in_flight)
+{
+    struct scene s = {.ttl_ms = 10000};
+    struct client *cl;
+
+    begin(&s, 2);
+    cl = &s.c->clients[0];
+    it.len = LEN;
+    actor_new(cl, writer, &s);
+    ck_assert(scene_wait(&s, &s.written, 3000));
+    s.holds[0] = (struct hold){MSG_SETATTR, WIRE_REPLY, cl->node, 500 * NS_PER_MS, 100};
+    s.holds[1] = (struct hold){MSG_WRITE, WIRE_REPLY, cl->node, UINT64_MAX, 1000};
+    actor_new(cl, shortener, &s);
+    scene_run(&s, 50);
+    actor_new(&s.c->clients[1], any_reader, &s);
+    ck_assert(scene_wait(&s, &s.ended, 3000));
+    s.holds[0].times = s.holds[1].times = 0;
+    another_process(&s);
+    scene_run(&s, 3000);
+    actor_new(&s.c->clients[1], extends_with_zeros, &s);
+    ck_assert(scene_wait(&s, &s.replaced, 10000));
+}
+END_TEST
+
 static void late_writer(struct actor *a)
 {
     struct scene *s = a->arg;
@@ -1055,6 +1106,7 @@ int main(void)
                                   lock_under_way,
                                   unknown_lock_lease,
                                   unlock_has_granted_the_lock_delegation,
+                                  truncated_block_is_in_flight,
                                   unknown_x,
                                   cluster_id_before_the_first_map,
                                   first_batch,
