@@ -12,6 +12,7 @@
  */
 #include <stdio.h>
 
+#include "client/inodes/inodes.h"
 #include "common/wire/schema.h"
 #include "sim/workload.h"
 
@@ -152,7 +153,8 @@ static void make(struct actor *a, struct shots *s)
         cluster_fail(a->c, "snapshot %s: %s", v.name, tc_error_name(r));
     }
     let_go(s->m, &h);
-    if (r == 0 && !a->c->opt.level && sim_below(&a->rng, 2))
+    /* A new cluster stays at a low feature level if one of its servers fails at once (PROTOCOL 1.9). */
+    if (r == 0 && !a->c->opt.level && a->cl->tc && a->cl->tc->link.level >= LEVEL_BOUNDED && sim_below(&a->rng, 2))
         lock(a, s, &s->shots[s->n - 1]);
     if (r == 0)
         models_verify(a, &s->shots[s->n - 1].m);
