@@ -237,6 +237,7 @@ static void tree_turn(struct actor *a, struct trees *t, struct tree *x)
     if (x->state == REMOVED && !a->c->opt.trash) {
         x->state = NONE;
     } else if (x->state == REMOVED && sim_below(&a->rng, 3) == 0) {
+        x->state = NONE; /* An unanswered purge may have taken effect. */
         judge(a, x, a_drop(a, t->parent, x->name), NONE, "drop");
     } else if (x->state == REMOVED) {
         r = a_restore(a, t->parent, x->name, t->parent, x->name);
