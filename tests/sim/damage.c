@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/store/journal_internal.h"
+#include "storage/server/identity.h"
 
 enum { NAMES = 64, PATH = 160 };
 
@@ -307,6 +308,14 @@ static struct damage damage_data(struct sim_disk *d, struct sim_rng *rng)
     return (struct damage){0};
 }
 
+/* Such a node has stored nothing. Without a journal, it looks exactly as if it had crashed during its first start, and keeps its ID. */
+static bool was_never_admitted(struct sim_disk *d)
+{
+    struct identity id;
+
+    return identity_peek(sim_disk_vfs(d), "store", &id) == 0 && id.start == 0;
+}
+
 struct damage damage_store(struct sim_disk *d, struct sim_rng *rng, bool data)
 {
     bool all;
@@ -326,7 +335,7 @@ struct damage damage_store(struct sim_disk *d, struct sim_rng *rng, bool data)
     case 3:
         all = sim_below(rng, 2);
         if (lose_segments(d, rng, "store/journal", all))
-            return (struct damage){.what = "segments of its journal are gone", .emptied = all};
+            return (struct damage){.what = "segments of its journal are gone", .emptied = all && !was_never_admitted(d)};
         break;
     case 4:
         if (sim_below(rng, 2) ? flip_any(d, rng, "store/kv/kv") : chop_any(d, rng, "store/kv/kv"))
