@@ -18,7 +18,7 @@ cluster_lib = static_library('tc_cluster', cluster_sources, include_directories:
 if not sanitized # It tests the workloads against a fake filesystem; `sim` runs them under the sanitizers.
   test('test-models',
     executable('test-models', 'test-models.c', 'fake.c', link_with: cluster_lib, include_directories: tests_inc,
-      dependencies: [check_dep, sim_dep, namespace_dep]),
+      dependencies: [check_dep, sim_dep, namespace_dep, storage_dep]),
     protocol: 'tap', suite: 'sim', timeout: 120, env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent'})
 endif
 
