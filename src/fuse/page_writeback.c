@@ -87,7 +87,8 @@ static void writeback_progress(struct page_writeback *w)
         return;
     if (w->done) {
         if (error && !w->m->write_back_failed)
-            LOG_WARN("fuse", "cannot write back the dirty pages of mapped files; is the mount covered or detached?", "errno=%d", error);
+            LOG_WARN("fuse", "writing back mapped files now drops their cached pages; is the mount covered or detached?", "errno=%d",
+                     error);
         w->m->write_back_failed = error != 0;
         TAKE(w->done)(w->arg, error == 0);
     }

@@ -2,7 +2,8 @@
 /*
  * Implements client/mapped_stores.h.
  *
- *   the kernel writes the pages back ──► wait until their data is buffered, file by file ──► done
+ *   the kernel writes the pages back ──────────────────────► wait until their data is buffered, file by file ──► done
+ *        └── impossible ──► invalidate them, file by file ──────┘
  */
 #include "client/mapped_stores.h"
 
@@ -20,9 +21,9 @@ bool tc_may_have_mappings(const struct tc_client *c)
 struct collect_call {
     struct tc_call call;
     struct tc_page_range *ranges; /* Their inodes are pinned. */
-    size_t n_ranges, buffered;
+    size_t n_ranges, written, buffered; /* The last two count the ranges that have passed each step. */
     bool needs_writeback;
-    int status, failure; /* @failure becomes the status if writeback is impossible. */
+    bool keeps_pages; /* It fails instead of invalidating them. */
 };
 
 static bool may_be_dirty(const struct inode *i)
@@ -35,16 +36,44 @@ static bool may_have_stores(const struct inode *i)
     return i && i->c->cfg.write_back_pages && (may_be_dirty(i) || i->mapped > 0);
 }
 
-static void pages_written(void *arg, bool written)
+static void collect_resume(void *arg)
 {
     struct collect_call *k = arg;
 
-    k->status = written ? 0 : k->failure;
     k->call.busy = false;
     if (k->call.answered)
         call_finish(&k->call, 0);
     else
         call_wake(&k->call);
+}
+
+static void pages_written(void *arg, bool written)
+{
+    struct collect_call *k = arg;
+
+    k->written = written ? k->n_ranges : 0;
+    collect_resume(k);
+}
+
+/* An invalidation writes dirty pages back too, and needs no path to the mount. Returns true if the call waits or has failed. */
+static bool invalidation_waits(struct collect_call *k)
+{
+    struct tc_client *c = k->call.c;
+
+    while (k->written < k->n_ranges) {
+        uint64_t ino = k->ranges[k->written++].ino;
+
+        if (!may_be_dirty(inode_find(c, ino)))
+            continue;
+        if (k->keeps_pages) {
+            call_finish(&k->call, -TC_E_OPNOTSUPP);
+        } else {
+            k->call.busy = true;
+            c->cfg.invalidate_inode(c->cfg.arg, ino, 0, UINT64_MAX, collect_resume, k);
+        }
+        return true;
+    }
+    return false;
 }
 
 static void collect_tick(struct tc_call *call)
@@ -58,6 +87,8 @@ static void collect_tick(struct tc_call *call)
         c->cfg.write_back_pages(c->cfg.arg, k->ranges, k->n_ranges, pages_written, k);
         return;
     }
+    if (invalidation_waits(k))
+        return;
     for (; k->buffered < k->n_ranges; k->buffered++) {
         struct inode *i = inode_find(c, k->ranges[k->buffered].ino);
 
@@ -66,7 +97,7 @@ static void collect_tick(struct tc_call *call)
             return;
         }
     }
-    call_finish(call, k->status);
+    call_finish(call, 0);
 }
 
 static void collect_fini(struct tc_call *call)
@@ -116,7 +147,7 @@ struct tc_call *tc_collect_hole_stores(struct tc_client *c, uint64_t ino, uint64
     if (!i || !outside_may_fill_hole(i, off, UINT64_MAX))
         return NULL;
     k = collect_new(c, 1, fn, arg);
-    k->failure = -TC_E_OPNOTSUPP;
+    k->keeps_pages = true;
     if (c->purges_before > 0)
         collect_add(k, i, off, UINT64_MAX);
     else

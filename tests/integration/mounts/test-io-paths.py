@@ -444,16 +444,39 @@ def writeback_keeps_pages(c, near, far):
     weak.umount()
 
 
+def collects_stores(root, far, name):
+    """Each call depends on a store that is still in a dirty page. @root is a descriptor of the mount's root."""
+    def path(suffix):
+        return '/proc/self/fd/%d/%s' % (root, suffix)
+
+    write(path(name), 'old')
+    with sparse_mapping(path(name + '.new'), MIB) as (fd, mapping):
+        mapping[MIB // 2] = 1
+        assert os.lseek(fd, MIB // 2, os.SEEK_DATA) == MIB // 2 and os.lseek(fd, MIB // 2, os.SEEK_HOLE) > MIB // 2
+        mapping[:4] = b'time'
+        os.utime(fd, (1, 1))
+        mapping.flush()
+        assert os.fstat(fd).st_mtime == 1, 'the store has replaced the time that was set after it'
+        mapping[:4] = b'move'
+        os.rename(path(name + '.new'), path(name))
+        assert os.fstat(fd).st_mtime != 1, 'the rename has left the store in its page'
+        mapping[:4] = b'snap'
+        os.mkdir(path('.snapshots/' + name))
+        assert content('%s/.snapshots/%s/%s' % (far.path, name, name))[:4] == b'snap'
+
+
 @suite.case
-def stores_on_covered_mount(c, near, far):
-    """The daemon cannot have the pages written back, so it must not report any hole."""
-    with sparse_mapping(near.path + '/unreachable', MIB) as (fd, mapping):
-        sh('mount -t tmpfs cover ' + near.path)
+def stores_without_path(c, near, far):
+    """No path leads the daemon to its mount, and it cannot borrow a descriptor from its callers either."""
+    mount = blind_mount(c, 'pathless')
+    with opened(mount.path, os.O_PATH) as root:
+        sh('mount -t tmpfs cover ' + mount.path)
         try:
-            mapping[MIB // 2] = 1
-            assert os.lseek(fd, MIB // 2, os.SEEK_DATA) == MIB // 2 and os.lseek(fd, MIB // 2, os.SEEK_HOLE) > MIB // 2
+            collects_stores(root, far, 'stores-covered')
         finally:
-            sh('umount ' + near.path)
+            sh('umount ' + mount.path)
+        subprocess.run(['umount', '-i', '-l', mount.path], check=True)
+        collects_stores(root, far, 'stores-detached')
 
 
 @suite.case
@@ -492,7 +515,7 @@ def stores_across_takeover(c, near, far):
 CASES = [failed_writes, bad_buffer, overwrite_beside_append, permissions_of_growing_file, moved_mount, detached_mount, bound_mount,
          slow_followers, mapping_follows_fstat, stores_to_one_page, stores_under_concurrent_locks, mapped_after_locking,
          locks_beyond_the_end, direct_read_into_mapping, direct_read_during_recalls, direct_read_during_msync, writeback_keeps_pages,
-         stores_on_covered_mount, writeback_beside_stalled_read, stores_across_takeover]
+         stores_without_path, writeback_beside_stalled_read, stores_across_takeover]
 
 
 def main():
