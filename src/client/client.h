@@ -29,6 +29,7 @@ enum tc_names { TC_NAMES_SYNCED, TC_NAMES_BEHIND, TC_NAMES_CLUSTER /* as the clu
 
 /* The kernel has the new size of a file. With @lags, it has a smaller one that cannot be raised yet, and further calls may follow. */
 typedef void tc_size_fn(void *arg, bool lags);
+typedef void tc_probe_fn(void *arg, bool succeeded, uint64_t size);
 enum tc_size_change {
     TC_SIZE_GROWS,   /* The kernel's size is not too large, and it has the current mode, owner and group. */
     TC_SIZE_SHRINKS, /* It is not too small. */
@@ -68,6 +69,7 @@ struct tc_client_config {
     enum tc_names names; /* when a change of a name is durable */
 
     struct takeover_mem *keep;   /* memory in which this client's state outlives the process; borrowed. NULL: it does not (FUSE.md 7) */
+    uint32_t generation;         /* the number of processes that have used it, including this one */
     uint64_t resume_at;  /* env_now() time: names that the process before gave out may be cached outside until then */
 
     /* Called when the kernel may no longer use what it has cached; @done must follow, from the loop. NULL: nothing
@@ -89,6 +91,10 @@ struct tc_client_config {
      * case: when the kernel has finished, or with @timed_out if another attempt may succeed. NULL: no size is cached outside. */
     void (*update_size)(void *arg, uint64_t ino, enum tc_size_change change, tc_size_fn *updated,
                         void (*done)(void *done_arg, bool timed_out), void *done_arg);
+    /* Reports the size that the kernel has cached, without changing it. @done follows from the loop. This may be NULL. */
+    void (*read_size)(void *arg, uint64_t ino, tc_probe_fn *done, void *done_arg);
+    /* Succeeds when any write or truncation of @ino that is in the kernel now has sent its request. TC_OPEN_UNSEEN needs this. */
+    void (*await_calls)(void *arg, uint64_t ino, tc_probe_fn *done, void *done_arg);
     /* @write_arg is the callback's argument of a write with TC_WRITE_PAGED or TC_WRITE_DIRECT. NULL means TC_ORIGIN_PLAIN. */
     enum tc_write_origin (*write_origin)(void *write_arg);
     void *arg;
@@ -294,6 +300,8 @@ struct tc_call *tc_leader_request(struct tc_client *c, uint16_t type, const void
 /* ---- open files ---- */
 enum tc_open_flags { TC_OPEN_READ = 1, TC_OPEN_WRITE = 2, TC_OPEN_APPEND = 4, TC_OPEN_TRUNC = 8, TC_OPEN_SYNC = 16,
                      TC_OPEN_DIRECT = 64, /* Only a file that was taken over from a daemon older than 0.4.0 has this. */
+                     TC_OPEN_O_DIRECT = 128, /* It was opened with that flag, which fcntl() can change unnoticed. */
+                     TC_OPEN_UNSEEN = 256,   /* It is open for writing, by a process whose system calls probably cannot be inspected. */
                      TC_OPEN_UNCACHED = TC_OPEN_APPEND | TC_OPEN_DIRECT /* any: data passes outside caches by */ };
 
 /* On success *ret_file is set when the callback runs. */
@@ -314,6 +322,10 @@ struct tc_call *tc_size_update(struct tc_client *c, uint64_t ino, uint32_t users
 uint64_t tc_size_before_write(const struct tc_file *f, uint64_t off);
 /* The system call that wrote @ino up to @end has returned, so the kernel has raised its size. */
 void tc_size_written(struct tc_client *c, uint64_t ino, uint64_t end);
+/* An update that is still pending has raised the kernel's size to at least @size. */
+void tc_size_raised(struct tc_client *c, uint64_t ino, uint64_t size);
+/* The reply to a WRITE of @ino is about to be sent, so the next call starts from the size that the kernel has now. */
+void tc_size_write_ended(struct tc_client *c, uint64_t ino);
 /* Whether an update would be of the kind TC_SIZE_GROWS, which succeeds even during a write. */
 bool tc_size_only_grows(const struct tc_file *f);
 /* True if a recall waits for the update of the size, and a call that keeps the kernel from accepting a size waits for that recall. */
@@ -341,14 +353,16 @@ enum tc_write_flags { TC_WRITE_APPEND = 1, TC_WRITE_KILL_PRIV = 2, TC_WRITE_PART
                       TC_WRITE_DIRECT = 32 };
 struct tc_call *tc_write_with(struct tc_client *c, struct tc_file *f, struct buf *data, size_t data_off, size_t len, uint64_t off,
                               uint32_t flags, tc_write_fn *fn, void *arg);
-/* Whether a truncation of @f to @size may be the kernel's attempt to undo a direct write that this client has refused. */
-bool tc_may_undo_write(const struct tc_file *f, uint64_t size);
-/* Whether it may be the attempt to undo a write that failed before it was sent. */
-bool tc_may_be_kernel_size(const struct tc_file *f, uint64_t size);
-/* Carries out such a truncation as far as it removes only the last writes through @f (PROTOCOL 5.8). IO: the file has another size. */
+/* Whether a direct append through @f has just failed, and the kernel took it to begin elsewhere than at the end of the file. */
+bool tc_append_missed_end(const struct tc_file *f);
+/* Undoes a failed direct write as far as that removes only the last writes through @f (PROTOCOL 5.8). IO: the file has another size. */
 struct tc_call *tc_undo_write(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, tc_entry_fn *fn, void *arg);
-/* For a caller that cannot be inspected: tc_undo_write() if the size is the kernel's own, and otherwise an ordinary truncation. */
-struct tc_call *tc_truncate_unseen(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, tc_entry_fn *fn, void *arg);
+/*
+ * For a caller that cannot be inspected: tc_undo_write() if the size is the kernel's own, and otherwise an ordinary truncation. @writer
+ * says that the caller is far more likely to be writing than truncating.
+ */
+struct tc_call *tc_truncate_unseen(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, bool writer, tc_entry_fn *fn,
+                                   void *arg);
 /* A page written back by the kernel for a shared mapping: never waits (docs/internals/FUSE.md 3.2). */
 struct tc_call *tc_write_mapped(struct tc_client *c, uint64_t ino, struct buf *data, size_t data_off, size_t len,
                                 uint64_t off, tc_write_fn *fn, void *arg);

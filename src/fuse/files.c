@@ -163,6 +163,8 @@ static void write_size_updated(void *arg, int status TC_UNUSED)
     struct fop *op = arg;
 
     op->call = NULL;
+    if (op->append || op->went != op->off) /* The size may have been updated since the client ended the write. */
+        tc_size_write_ended(op->m->client, op->ino);
     if (op->status == 0 && op->sync)
         op->call = tc_fsync(op->m->client, op->file, reply_synced, op);
     else
@@ -174,7 +176,8 @@ static void write_pages_dropped(void *arg)
     struct fop *op = arg;
     uint32_t users = TC_OPEN_READ | (op->paged ? 0 : TC_OPEN_WRITE); /* A buffered write freezes the size, so an update would time out. */
 
-    if (op->went > op->off) /* the kernel counts an append from its own end of file, which another mount has moved */
+    /* The kernel counts an append from its own end of the file, which another mount has moved, and undoes a failed one to that size. */
+    if (op->went > op->off || (op->append && op->status < 0 && tc_append_missed_end(op->file)))
         op->call = tc_size_update(op->m->client, op->ino, users, write_size_updated, op);
     if (!op->call)
         write_size_updated(op, 0);

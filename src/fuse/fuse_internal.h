@@ -344,6 +344,8 @@ struct fuse_inode_io {
 /* size_update.c */
 void size_update(void *arg, uint64_t ino, enum tc_size_change change, tc_size_fn *updated, void (*done)(void *done_arg, bool timed_out),
                  void *done_arg);
+void size_read(void *arg, uint64_t ino, tc_probe_fn *done, void *done_arg);
+void size_await_calls(void *arg, uint64_t ino, tc_probe_fn *done, void *done_arg);
 void size_free(struct tc_mount *m);
 /* True: the request was our own, and has been answered. */
 bool size_lookup(fuse_req_t req, const char *name);

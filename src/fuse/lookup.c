@@ -85,7 +85,7 @@ static void answer(struct fop *op, int status, const struct tc_entry *e)
     } else if (status == 0 && tc_is_snapshots(op->ino)) {
         view_enter(op, e);
     } else { /* The reply must not change the kernel's size of a file that is being read (docs/internals/FUSE.md 3.6). */
-        op->call = status == 0 ? tc_size_update(op->m->client, op->found, TC_OPEN_READ, size_updated, op) : NULL;
+        op->call = status == 0 ? tc_size_update(op->m->client, op->found, TC_OPEN_READ | TC_OPEN_UNSEEN, size_updated, op) : NULL;
         if (!op->call)
             answer_entry(op, status, e, !moved); /* A GETATTR will show that the dentry has moved. */
     }

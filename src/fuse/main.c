@@ -361,8 +361,10 @@ static void on_ready(void *arg, int status)
 
 static void open_client(struct daemon *d)
 {
-    int r = tc_client_open(d->mount.env, &d->client, on_ready, d, &d->mount.client);
+    int r;
 
+    d->client.generation = MAX(d->mount.kept->generation, 1u); /* It is 0 until the mount exists. */
+    r = tc_client_open(d->mount.env, &d->client, on_ready, d, &d->mount.client);
     if (r < 0)
         fail(d, "cannot start", r);
     else
@@ -582,6 +584,8 @@ static int run(struct daemon *d)
         .invalidate_entry_may_miss = !entry_notification_takes_lock(),
         .expire_entries = expire_entries,
         .update_size = size_update,
+        .read_size = size_read,
+        .await_calls = size_await_calls,
         .write_origin = write_origin,
         .arg = &d->mount,
     };

@@ -18,6 +18,7 @@
 
 #include "fuse/access.h"
 #include "fuse/page_writeback.h"
+#include "fuse/write_origin.h"
 
 static uint32_t open_flags(int flags)
 {
@@ -36,9 +37,17 @@ static uint32_t open_flags(int flags)
     }
     /* O_DIRECT bypasses the pages without direct_io, with which asynchronous reads would stop at the kernel's size (FUSE.md 3.4). */
     f |= (flags & O_APPEND) && (f & TC_OPEN_WRITE) && !((flags & O_DIRECT) && (f & TC_OPEN_READ)) ? TC_OPEN_APPEND : 0;
+    f |= (flags & O_DIRECT) ? TC_OPEN_O_DIRECT : 0;
     f |= (flags & O_TRUNC) ? TC_OPEN_TRUNC : 0;
     f |= (flags & (O_SYNC | O_DSYNC)) ? TC_OPEN_SYNC : 0;
     return f;
+}
+
+static uint32_t file_flags(const struct fop *op)
+{
+    uint32_t f = open_flags((int)op->flags);
+
+    return f | ((f & TC_OPEN_WRITE) && write_origin_is_hidden(op) ? TC_OPEN_UNSEEN : 0u);
 }
 
 static void fill_open(struct fuse_file_info *fi, const struct fop *op)
@@ -60,7 +69,7 @@ static void privileges_cleared(void *arg, int status, const struct tc_entry *e T
     if (status < 0)
         op->opened(op, status, NULL);
     else
-        op->call = tc_open_as(op->m->client, op->ino, open_flags((int)op->flags), deleter, &op->file, op->opened, op);
+        op->call = tc_open_as(op->m->client, op->ino, file_flags(op), deleter, &op->file, op->opened, op);
 }
 
 /* Opens op->ino. With @clear_privileges, the file first loses its setuid and setgid bits, because it is being truncated. */
@@ -224,7 +233,7 @@ static void created(void *arg, int status, const struct tc_entry *e)
     } else if (status < 0) {
         reply_status(op, status);
     } else {
-        op->file = tc_file_new(op->m->client, e->ino, open_flags((int)op->flags));
+        op->file = tc_file_new(op->m->client, e->ino, file_flags(op));
         reply_create(op, e);
     }
 }

@@ -20,18 +20,27 @@
  *
  * A probe that is still blocked when its update ends will zero the end of the last page later (truncation.h). Until it has done so, no
  * further probe raises that file's size, and the size is said to lag.
+ *
+ * size_read() and size_await_calls() change nothing. Each uses a single probe, which reads the kernel's size or passes the inode's lock.
  */
 #include "fuse/fuse_internal.h"
 
+#include <endian.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/posix_acl.h>
+#include <linux/posix_acl_xattr.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "common/env/takeover_memory.h"
 #include "fuse/location.h"
+#include "fuse/notify_gate.h"
+#include "fuse/requests.h"
 #include "fuse/size_raise.h"
 #include "fuse/truncation.h"
 
@@ -45,6 +54,11 @@
 #define KEEP_LAGGING_ENTRY_NS (12 * NS_PER_S)
 /* A truncate or an extending write freezes the kernel's size. If it waits for the recall that waits for us, the update ends sooner. */
 #define UPDATE_TIMEOUT_NS (100 * NS_PER_MS)
+/* If one of these expires, an ambiguous call of an application may be refused. */
+#define READ_TIMEOUT_NS (3 * NS_PER_S)
+#define LOCK_TIMEOUT_NS NS_PER_S
+
+enum probe_task { PROBE_REFRESH, PROBE_READ, PROBE_LOCK };
 
 struct update {
     struct tc_mount *m;
@@ -52,6 +66,8 @@ struct update {
     uint64_t size; /* when it began */
     tc_size_fn *updated; /* NULL once it has succeeded, or cannot succeed */
     void (*done)(void *arg, bool timed_out);
+    enum probe_task task;
+    tc_probe_fn *report; /* replaces both callbacks unless the task is PROBE_REFRESH; NULL once it has been called */
     void *arg;
     bool only_grows, is_dir;
     unsigned probes;
@@ -73,6 +89,7 @@ struct size_probe {
     char name[PROBE_NAME_LEN + 1];
     uint64_t ino;
     bool is_dir;
+    enum probe_task task;
     int users[USERS_MAX]; /* threads that wait for a request on this file, and so probably have it open */
     unsigned n_users;
     struct size_probe *prev, *next;
@@ -91,6 +108,31 @@ static bool refresh_size(struct size_probe *p, int fd)
     return get_size(fd, AT_STATX_FORCE_SYNC, &p->st) && get_size(fd, AT_STATX_DONT_SYNC, &p->st);
 }
 
+/* The kernel takes the inode's lock before it finds that a file cannot have a default ACL. It sends no request and no event. */
+static bool pass_lock(int fd)
+{
+    struct {
+        struct posix_acl_xattr_header header;
+        struct posix_acl_xattr_entry entry;
+    } acl = {{htole32(POSIX_ACL_XATTR_VERSION)}, {.e_tag = htole16(ACL_OTHER)}};
+    char path[32];
+    bool passed;
+
+    if (!notify_gate_enter()) /* Like a notification, this waits uninterruptibly for a request to be answered. */
+        return false;
+    (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
+    passed = setxattr(path, "system.posix_acl_default", &acl, sizeof(acl), 0) < 0 && errno == EACCES;
+    notify_gate_leave();
+    return passed;
+}
+
+static int probe_perform(struct size_probe *p, int fd)
+{
+    if (p->task == PROBE_LOCK)
+        return pass_lock(fd) ? 0 : EIO;
+    return (p->task == PROBE_READ ? get_size(fd, AT_STATX_DONT_SYNC, &p->st) : refresh_size(p, fd)) ? 0 : errno;
+}
+
 static void probe_run(struct env_job *j)
 {
     struct size_probe *p = container_of(j, struct size_probe, job);
@@ -98,11 +140,14 @@ static void probe_run(struct env_job *j)
     int fd;
 
     atomic_store(&p->tid, gettid());
-    fd = p->is_dir ? location_open_handle(p->m, p->ino) : location_open_name(p->m, p->name);
+    /* A lookup needs the root's lock, whose holder may be waiting for the very call that is in question. */
+    fd = p->is_dir || p->task != PROBE_REFRESH ? location_open_handle(p->m, p->ino) : -1;
+    if (fd < 0 && !p->is_dir)
+        fd = location_open_name(p->m, p->name);
     maybe_mapped = fd < 0 && p->m->idmap; /* A caller's mount may show other owners, which cannot be compared. */
     for (unsigned n = 0; fd < 0 && n < p->n_users; n++)
         fd = location_open_through(p->m, p->users[n], p->ino);
-    p->error = fd < 0 ? ENOENT : refresh_size(p, fd) ? 0 : errno;
+    p->error = fd < 0 ? ENOENT : probe_perform(p, fd);
     if (maybe_mapped)
         p->st.stx_uid = p->st.stx_gid = OVERFLOW_ID;
     atomic_store(&p->tid, 0);
@@ -125,7 +170,10 @@ static void update_end(struct update *u, bool timed_out)
     env_timer_cancel(u->m->env, &u->timeout);
     env_timer_cancel(u->m->env, &u->retry);
     DL_DELETE(u->m->updates, u);
-    u->done(u->arg, timed_out);
+    if (u->report)
+        u->report(u->arg, false, 0);
+    else if (u->done)
+        u->done(u->arg, timed_out);
     free(u);
 }
 
@@ -178,6 +226,8 @@ static void probe_done(struct env_job *j)
 
     if (p->truncation)
         truncation_end(TAKE(p->truncation));
+    if (u && u->report)
+        TAKE(u->report)(u->arg, p->error == 0, p->st.stx_size);
     if (u && u->updated)
         probe_result(u, p);
     if (u && --u->probes == 0 && (!u->updated || tc_size_frozen(u->m->client, u->ino)))
@@ -200,23 +250,29 @@ static void find_users(struct size_probe *p)
     }
 }
 
+static void probe_start(struct update *u)
+{
+    struct size_probe *p = tc_calloc(1, sizeof(*p));
+
+    p->m = u->m;
+    p->update = u;
+    p->keep_below = truncation_is_late(u->m, u->ino) ? u->size : 0;
+    p->ino = u->ino;
+    p->is_dir = u->is_dir;
+    p->task = u->task;
+    find_users(p);
+    (void)snprintf(p->name, sizeof(p->name), "%0*lu", PROBE_NAME_LEN, (unsigned long)++u->m->probes_started);
+    p->job.run = probe_run;
+    p->job.done = probe_done;
+    u->probes++;
+    DL_APPEND(u->m->probes, p);
+    env_job_submit(u->m->env, &u->m->pages_queue, &p->job);
+}
+
 static void probes_start(struct update *u)
 {
-    for (; u->updated && u->probes < PROBES_AT_ONCE; u->probes++) {
-        struct size_probe *p = tc_calloc(1, sizeof(*p));
-
-        p->m = u->m;
-        p->update = u;
-        p->keep_below = truncation_is_late(u->m, u->ino) ? u->size : 0;
-        p->ino = u->ino;
-        p->is_dir = u->is_dir;
-        find_users(p);
-        (void)snprintf(p->name, sizeof(p->name), "%0*lu", PROBE_NAME_LEN, (unsigned long)++u->m->probes_started);
-        p->job.run = probe_run;
-        p->job.done = probe_done;
-        DL_APPEND(u->m->probes, p);
-        env_job_submit(u->m->env, &u->m->pages_queue, &p->job);
-    }
+    while (u->updated && u->probes < PROBES_AT_ONCE)
+        probe_start(u);
 }
 
 static void update_retry(struct env_timer *t)
@@ -238,6 +294,8 @@ static void update_raised(void *arg, bool certain)
         update_end(u, false);
         return;
     }
+    if (certain) /* This holds even if the probes fail. */
+        tc_size_raised(u->m->client, u->ino, u->size);
     env_timer_set(u->m->env, &u->timeout, env_now(u->m->env) + UPDATE_TIMEOUT_NS);
     probes_start(u);
 }
@@ -259,6 +317,54 @@ void size_update(void *arg, uint64_t ino, enum tc_size_change change, tc_size_fn
         size_raise(u->m, ino, u->size, update_raised, u);
     else
         update_raised(u, false);
+}
+
+static struct update *query_new(struct tc_mount *m, uint64_t ino, enum probe_task task, tc_probe_fn *done, void *done_arg)
+{
+    struct update *u = tc_malloc(sizeof(*u));
+
+    *u = (struct update){.m = m, .ino = ino, .task = task, .report = done, .arg = done_arg, .timeout.fn = update_timeout};
+    DL_APPEND(m->updates, u);
+    env_timer_set(m->env, &u->timeout, env_now(m->env) + (task == PROBE_READ ? READ_TIMEOUT_NS : LOCK_TIMEOUT_NS));
+    return u;
+}
+
+void size_read(void *arg, uint64_t ino, tc_probe_fn *done, void *done_arg)
+{
+    probe_start(query_new(arg, ino, PROBE_READ, done, done_arg));
+}
+
+static bool holds_inode_lock(const struct fop *op)
+{
+    const struct request *q = takeover_mem_find(op->m->keep, op->request, RECORD_REQUEST);
+
+    return q && ((q->opcode == FUSE_WRITE && !op->writeback) || q->opcode == FUSE_SETATTR || q->opcode == FUSE_FALLOCATE);
+}
+
+/* A call holds the inode's lock from before it reads the size until it ends. One whose request has arrived may be waiting for us. */
+static void calls_look(struct env_timer *t)
+{
+    struct update *u = container_of(t, struct update, retry);
+    const struct fop *op = u->m->ops;
+
+    while (op && !(op->ino == u->ino && holds_inode_lock(op)))
+        op = op->next;
+    if (op) {
+        TAKE(u->report)(u->arg, true, 0);
+        update_end(u, false);
+        return;
+    }
+    if (u->probes == 0)
+        probe_start(u);
+    env_timer_set(u->m->env, t, env_now(u->m->env) + RETRY_NS);
+}
+
+void size_await_calls(void *arg, uint64_t ino, tc_probe_fn *done, void *done_arg)
+{
+    struct update *u = query_new(arg, ino, PROBE_LOCK, done, done_arg);
+
+    u->retry.fn = calls_look;
+    env_timer_set(u->m->env, &u->retry, env_now(u->m->env));
 }
 
 void size_free(struct tc_mount *m)

@@ -2,6 +2,10 @@
 /* Implements write_origin.h. */
 #include "fuse/write_origin.h"
 
+#include <linux/capability.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
 #include "fuse/proc.h"
 #include "fuse/system_call.h"
 
@@ -12,17 +16,6 @@ struct truncate {
     struct setattr_req set;
     tc_entry_fn *done;
 };
-
-/*
- * Only the system call reveals a write that failed before the kernel sent it, for example with EFAULT. io_uring leaves truncations to its
- * workers, so the thread that submits can only be writing. A worker has no system call, but it writes far more often than it truncates.
- */
-static bool is_undo(const struct fop *op, uint64_t size, enum system_call_kind call)
-{
-    if (call == SYSCALL_WRITE || call == SYSCALL_APPEND || call == SYSCALL_SUBMIT)
-        return true;
-    return tc_may_undo_write(op->file, size) || (call == SYSCALL_WORKER && tc_may_be_kernel_size(op->file, size));
-}
 
 static void size_lowered(void *arg TC_UNUSED, int status TC_UNUSED)
 {
@@ -41,6 +34,10 @@ static void undo_ended(void *arg, int status, const struct tc_entry *e)
         (void)tc_size_update(client, ino, TC_OPEN_WRITE, size_lowered, NULL);
 }
 
+/*
+ * Only the system call reveals a write that failed before the kernel sent it, for example with EFAULT. io_uring leaves truncations to its
+ * workers, so the thread that submits can only be writing. A worker has no system call, but it writes far more often than it truncates.
+ */
 static void truncate_decide(struct env_timer *timer)
 {
     struct fop *op = container_of(timer, struct fop, timer);
@@ -51,10 +48,10 @@ static void truncate_decide(struct env_timer *timer)
         env_timer_set(op->m->env, timer, env_now(op->m->env) + op->waits * ASK_LATER_NS);
     else if (call == SYSCALL_TRUNCATE)
         op->call = tc_file_setattr(op->m->client, op->file, &t->set, t->done, op);
-    else if (is_undo(op, t->set.size, call))
+    else if (call == SYSCALL_WRITE || call == SYSCALL_APPEND || call == SYSCALL_SUBMIT)
         op->call = tc_undo_write(op->m->client, op->file, &t->set, undo_ended, op);
     else
-        op->call = tc_truncate_unseen(op->m->client, op->file, &t->set, undo_ended, op);
+        op->call = tc_truncate_unseen(op->m->client, op->file, &t->set, call == SYSCALL_WORKER, undo_ended, op);
 }
 
 static void truncate_ask_again(struct env_timer *timer)
@@ -74,6 +71,14 @@ void truncate_or_undo(struct fop *op, const struct setattr_req *set, tc_entry_fn
     op->free_state = free;
     op->timer.fn = truncate_ask_again;
     truncate_decide(&op->timer);
+}
+
+bool write_origin_is_hidden(const struct fop *op)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct caps[_LINUX_CAPABILITY_U32S_3];
+
+    return !op->tid || syscall(SYS_capget, &header, caps) < 0 || !(caps[0].effective & (1U << CAP_SYS_PTRACE));
 }
 
 enum tc_write_origin write_origin(void *fop)

@@ -174,6 +174,8 @@ static void expand(const void *state, unsigned off, struct explorer *x)
     }
     if (size_bounds_update(&s->bounds) != SIZE_UPDATE_PENDING && (s->kernel < bounds.min || s->kernel > bounds.max))
         model_violation(x, "the kernel's size of %u is outside the client's bounds", s->kernel);
+    if (s->kernel < size_bounds_history(&s->bounds).current.min || s->kernel > size_bounds_history(&s->bounds).current.max)
+        model_violation(x, "the kernel's size of %u is outside the client's history", s->kernel);
     for (unsigned k = 0; k < ARRAY_SIZE(s->probes); k++)
         probe_step(*s, k, off, x);
     if (s->lease)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Scripted cases: the truncation with which the kernel undoes a failed direct write (PROTOCOL 5.8), and the parts of an append. */
+#include "client/inodes/inodes.h"
 #include "common/wire/wire.h"
 #include "sim/scene.h"
 
@@ -117,11 +118,12 @@ static void first_part_fails(struct actor *a)
     (void)part_start(a, LEN + PART, TC_WRITE_APPEND, &s->status);
     tc_client_cancel(a->cl->tc, first);
     expect(a, -TC_E_CANCELLED, LEN + 1);
-    ck_assert(tc_may_undo_write(s->f, LEN));
-    ck_assert(!tc_may_undo_write(s->f, 0));
+    ck_assert(s->f->flags & FILE_WRITE_FAILED);
+    ck_assert_int_ne(series_position(s->f->ino, LEN, true).origin, POSITION_CALLER);
+    ck_assert_int_eq(series_position(s->f->ino, 0, true).origin, POSITION_CALLER);
     (void)part_start(a, LEN, TC_WRITE_APPEND, &s->status);
     expect(a, 0, LEN + 1 + PART);
-    ck_assert(!tc_may_undo_write(s->f, LEN));
+    ck_assert(!(s->f->flags & FILE_WRITE_FAILED));
 }
 
 static void play(actor_fn *fn)

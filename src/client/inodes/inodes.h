@@ -845,6 +845,7 @@ bool lost_lease_truncate_done(struct tc_client *c, struct inode *i, uint64_t was
 /* ---- buffered_writes.c: takeover_internal.h has what takeover.c needs ----------------------------------------- */
 
 void takeover_save_errors(const struct tc_file *f); /* f->error or f->failed has changed */
+void takeover_save_size(const struct inode *i);     /* The history of the kernel's size has changed, or the first of i->files has. */
 /* The record of a new write lease, with the content of @init. Its user ends it once it is neither i->x nor i->saved any more. */
 struct lease_record *lease_record_new(struct tc_client *c, struct inode *i, const struct lease_record *init);
 void lease_record_end(struct tc_client *c, struct inode *i, struct lease_record *rec);

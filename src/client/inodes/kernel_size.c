@@ -18,6 +18,9 @@
  * Appends: the kernel derives the file offset after an append from its size. A file that is open only for appending is not followed,
  * but its size is updated when a lock is granted, and after an append that went beyond the kernel's end of the file.
  *
+ * Callers that cannot be inspected: only the kernel's size tells their appends and undos from other calls (write_series.h). If that size is
+ * not known, an update reads it first. It ends only when every call that may have used the old size has sent its request.
+ *
  * The client keeps a lower and an upper bound of the kernel's size, so that a file whose size only this mount changes needs no
  * update. An update cancels any GETATTR in flight, so one for which a call waits runs under the lease and leaves the current size.
  * An update after a poll runs without a lease. It sets the bounds like any other, so a call that finds a different size under a later
@@ -32,7 +35,10 @@
 struct size_update {
     struct inode *ino; /* pinned */
     uint64_t breaks;   /* of the lease under which it began */
-    bool leased, grows;
+    enum tc_size_change change;
+    bool leased;
+    bool awaits_calls;     /* It has succeeded, but reports that only after tc_client_config.await_calls. */
+    bool ended, timed_out; /* It has also ended meanwhile. */
     struct waitq calls;
 };
 
@@ -78,10 +84,17 @@ static void permissions_taken(struct inode *i)
 void kernel_size_given(struct inode *i, uint64_t size)
 {
     size_bounds_given(&i->kernel.size, size, i->opens > 0);
+    takeover_save_size(i);
     if (!i->opens)
         permissions_taken(i);
     else if (!permissions_current(i))
         i->kernel.mode = 0;
+}
+
+void kernel_size_extended(struct inode *i, uint64_t end)
+{
+    size_bounds_extended(&i->kernel.size, end);
+    takeover_save_size(i);
 }
 
 /* The writer's thread raises the size when it next runs. Attributes that got there first would zero the end of a reader's page. */
@@ -90,6 +103,7 @@ void kernel_size_extending(struct inode *i, uint64_t end)
     const struct tc_file *f;
 
     size_bounds_extending(&i->kernel.size, end);
+    takeover_save_size(i);
     DL_FOREACH(i->files, f)
     {
         if ((f->flags & TC_OPEN_READ) && outside_caches(f))
@@ -106,14 +120,33 @@ void tc_size_written(struct tc_client *c, uint64_t ino, uint64_t end)
         size_bounds_written(&i->kernel.size, end);
 }
 
+void tc_size_raised(struct tc_client *c, uint64_t ino, uint64_t size)
+{
+    struct inode *i = inode_find(c, ino);
+
+    if (!i)
+        return;
+    size_bounds_update_raised(&i->kernel.size, size);
+    takeover_save_size(i);
+}
+
+void tc_size_write_ended(struct tc_client *c, uint64_t ino)
+{
+    struct inode *i = inode_find(c, ino);
+
+    if (i)
+        size_bounds_write_ended(&i->kernel.size);
+}
+
 uint64_t tc_size_before_write(const struct tc_file *f, uint64_t off)
 {
     return MIN(size_bounds_for_writer(&f->ino->kernel.size).min, off);
 }
 
-void kernel_size_unknown(struct tc_client *c, struct inode *i)
+void kernel_size_inherit(struct tc_client *c, struct inode *i, const struct size_history *history)
 {
-    size_bounds_forget(&i->kernel.size);
+    size_bounds_inherit(&i->kernel.size, history);
+    takeover_save_size(i);
     kernel_size_follow(c, i);
 }
 
@@ -127,8 +160,10 @@ void tc_size_truncated(struct tc_client *c, uint64_t ino, uint64_t size)
 {
     struct inode *i = inode_find(c, ino);
 
-    if (i)
-        size_bounds_truncated(&i->kernel.size, size, open_with(i, TC_OPEN_READ));
+    if (!i)
+        return;
+    size_bounds_truncated(&i->kernel.size, size, open_with(i, TC_OPEN_READ));
+    takeover_save_size(i);
 }
 
 bool tc_attr_known(struct tc_client *c, uint64_t ino, struct attr *ret_attr)
@@ -144,12 +179,23 @@ bool tc_attr_known(struct tc_client *c, uint64_t ino, struct attr *ret_attr)
 
 /* ---- updates ---------------------------------------------------------------------------------------------------------------- */
 
-static void update_progressed(void *arg, bool lags)
+/* Whether a request that may have been derived from the kernel's size is unanswered. */
+static bool has_positioned_request(const struct inode *i)
 {
-    struct size_update *u = arg;
+    const struct tc_file *f = i->files;
 
+    while (f && !f->series.appends)
+        f = f->next;
+    return f || i->recall.truncations > 0;
+}
+
+static void update_report(struct size_update *u, bool lags, bool calls_arrived)
+{
     if (!size_bounds_update_progressed(&u->ino->kernel.size, lags))
         return;
+    if (calls_arrived && !has_positioned_request(u->ino))
+        size_bounds_calls_ended(&u->ino->kernel.size);
+    takeover_save_size(u->ino);
     if (u->calls.head) /* The application has been waiting for this, not pausing. */
         u->ino->hold.used = MAX(u->ino->hold.used, env_now(u->ino->c->env));
     waitq_tick(&u->calls);
@@ -161,6 +207,10 @@ static void update_ended(void *arg, bool timed_out)
     struct inode *i = u->ino;
     bool leased = u->leased;
 
+    u->ended = true;
+    u->timed_out = timed_out;
+    if (u->awaits_calls)
+        return;
     if (update_pending(i))
         i->kernel.mode = 0;
     if (size_bounds_update_ended(&i->kernel.size, timed_out))
@@ -173,6 +223,40 @@ static void update_ended(void *arg, bool timed_out)
     if (!leased)
         kernel_size_raised(i->c);
     inode_unpin(i->c, i);
+}
+
+static void update_calls_awaited(void *arg, bool succeeded, uint64_t size TC_UNUSED)
+{
+    struct size_update *u = arg;
+
+    u->awaits_calls = false;
+    update_report(u, false, succeeded);
+    if (u->ended)
+        update_ended(u, u->timed_out);
+}
+
+static void update_progressed(void *arg, bool lags)
+{
+    struct size_update *u = arg;
+    struct inode *i = u->ino;
+
+    u->awaits_calls = !lags && size_bounds_history(&i->kernel.size).overtaken && open_with(i, TC_OPEN_UNSEEN);
+    if (u->awaits_calls)
+        i->c->cfg.await_calls(i->c->cfg.arg, i->ino, update_calls_awaited, u);
+    else
+        update_report(u, lags, !lags);
+}
+
+/* With @known, the kernel has just reported that it has @size. */
+static void update_perform(void *arg, bool known, uint64_t size)
+{
+    struct size_update *u = arg;
+    struct inode *i = u->ino;
+
+    if (known)
+        size_bounds_replacing(&i->kernel.size, size);
+    takeover_save_size(i);
+    i->c->cfg.update_size(i->c->cfg.arg, i->ino, u->change, update_progressed, update_ended, u);
 }
 
 bool tc_size_frozen(struct tc_client *c, uint64_t ino)
@@ -208,11 +292,14 @@ static void update_start(struct tc_client *c, struct inode *i, bool leased)
     permissions_taken(i);
     size_bounds_update_began(&i->kernel.size, size_now(i), leased);
     i->kernel.size_update = tc_calloc(1, sizeof(*i->kernel.size_update));
-    *i->kernel.size_update = (struct size_update){.ino = i, .breaks = i->breaks, .leased = leased, .grows = change == TC_SIZE_GROWS};
+    *i->kernel.size_update = (struct size_update){.ino = i, .breaks = i->breaks, .leased = leased, .change = change};
     i->readers++;
     inode_pin(i);
     waitq_wake(&i->wq); /* reads that a recall holds back are admitted now */
-    c->cfg.update_size(c->cfg.arg, i->ino, change, update_progressed, update_ended, i->kernel.size_update);
+    if (size_bounds_history(&i->kernel.size).current.max == UINT64_MAX && c->cfg.read_size && open_with(i, TC_OPEN_WRITE))
+        c->cfg.read_size(c->cfg.arg, i->ino, update_perform, i->kernel.size_update);
+    else
+        update_perform(i->kernel.size_update, false, 0);
 }
 
 /* The lease is held. */
@@ -231,11 +318,11 @@ static bool update_await(struct tc_call *call, unsigned *tries)
 }
 
 /* A buffered write waits only so that a GETATTR is not overtaken again and again. It would keep a probe from succeeding. */
-bool kernel_size_wait_write(struct tc_call *call, bool direct)
+bool kernel_size_wait_write(struct tc_call *call, bool any)
 {
     struct size_update *u = call->ino->kernel.size_update;
 
-    if (!u || !(direct || (u->grows && update_pending(call->ino) && !size_bounds_lag(&call->ino->kernel.size))))
+    if (!u || !(any || (u->change == TC_SIZE_GROWS && update_pending(call->ino) && !size_bounds_lag(&call->ino->kernel.size))))
         return false;
     call_wait(call, &u->calls);
     return true;
@@ -249,9 +336,9 @@ bool kernel_size_raise(struct tc_client *c, struct inode *i)
     return true;
 }
 
-void kernel_size_catch_up(struct tc_client *c, struct inode *i, bool direct)
+void kernel_size_catch_up(struct tc_client *c, struct inode *i, bool any)
 {
-    if (c->cfg.update_size && size_bounds_may_raise(&i->kernel.size, size_now(i)) && (direct || only_grows(i)))
+    if (c->cfg.update_size && size_bounds_may_raise(&i->kernel.size, size_now(i)) && (any || only_grows(i)))
         update_start(c, i, true);
 }
 
@@ -298,7 +385,7 @@ bool kernel_size_doubtful(struct tc_client *c, struct inode *i)
 bool kernel_size_wait_attr(struct tc_call *call, unsigned *tries)
 {
     struct inode *i = call->ino;
-    bool waits = kernel_size_doubtful(call->c, i) && update_await(call, tries);
+    bool waits = is_doubtful(call->c, i, TC_OPEN_READ | TC_OPEN_UNSEEN) && update_await(call, tries);
 
     /* A program that learns of a new size usually reads next, so the lease counts as busy. Otherwise that read would move it again. */
     if (*tries > 0) {

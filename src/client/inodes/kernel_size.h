@@ -5,8 +5,8 @@
  * data. The FUSE layer carries out such an *update* (fuse/size_update.c), and a call stops waiting after a bounded number of attempts.
  *
  * A file that is open for reading and has lost its lease is *followed*: size_poll.c polls its size, because sendfile and splice stop at the
- * kernel's size without sending a request. kernel_size.c explains the rules. It also implements tc_size_update(), tc_size_truncated(),
- * tc_size_frozen() and tc_attr_known() of client.h.
+ * kernel's size without sending a request. kernel_size.c explains the rules. It also implements tc_attr_known() and the tc_size_
+ * functions of client.h.
  */
 #pragma once
 
@@ -16,10 +16,12 @@
 void kernel_size_given(struct inode *i, uint64_t size);
 /* A write succeeds, and the kernel raises its size to @end when the writer's call ends. A reader may need an update before that. */
 void kernel_size_extending(struct inode *i, uint64_t end);
-/* A write that extends the file may wait for a running update, and keeps the lease meanwhile. Returns true if @call does. */
-bool kernel_size_wait_write(struct tc_call *call, bool direct);
-/* Discards the bounds, so that the next use of the size needs an update. */
-void kernel_size_unknown(struct tc_client *c, struct inode *i);
+/* The same if the kernel has that size before anyone else can use it. */
+void kernel_size_extended(struct inode *i, uint64_t end);
+/* A write may wait for a running update, and keeps the lease meanwhile. Without @any, only a raise counts. Returns true if @call waits. */
+bool kernel_size_wait_write(struct tc_call *call, bool any);
+/* After a takeover, the next use of the size needs an update. @history is the previous daemon's, or NULL. */
+void kernel_size_inherit(struct tc_client *c, struct inode *i, const struct size_history *history);
 void kernel_size_expired(struct tc_client *c, struct inode *i); /* the lease has ended */
 /* True if the file is open for reading, and the kernel's size may differ from the true one. */
 bool kernel_size_doubtful(struct tc_client *c, struct inode *i);
@@ -27,8 +29,8 @@ bool kernel_size_doubtful(struct tc_client *c, struct inode *i);
 void kernel_size_refresh(struct tc_client *c, struct inode *i);
 /* Raises the kernel's size to that in i->attr, which a poll has just returned. No lease is held. Returns whether an update began. */
 bool kernel_size_raise(struct tc_client *c, struct inode *i);
-/* Starts an update if the kernel's size may be too small, during a write. It can only be raised unless that write is @direct. */
-void kernel_size_catch_up(struct tc_client *c, struct inode *i, bool direct);
+/* Starts an update if the kernel's size may be too small, during a write. Without @any, it starts none that needs a probe. */
+void kernel_size_catch_up(struct tc_client *c, struct inode *i, bool any);
 void kernel_size_raised(struct tc_client *c); /* An update from kernel_size_raise() has ended (size_poll.c). */
 /* If the size is doubtful, it is updated soon (size_poll.c). */
 void kernel_size_follow(struct tc_client *c, struct inode *i);

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "client/call.h"
+#include "client/inodes/size_bounds.h"
 
 /* In tc_file.flags, so that it survives a takeover: a direct write of the current series has failed or was short. */
 #define FILE_WRITE_FAILED (1u << 16)
@@ -25,17 +26,23 @@ struct write_series {
     struct write_call *appends; /* the possible appends that have no offset yet, in order of arrival (write.c) */
 };
 
-/* What the position in a request says about its origin, for a caller whose system call is unknown. */
+enum position_origin { POSITION_CALLER, POSITION_UNCERTAIN, POSITION_KERNEL };
+
+/* Whether the offset or size in a request is the kernel's cached size. Only then can an unknown caller be appending or undoing. */
 struct series_position {
-    bool is_kernel_size; /* It is a size that the kernel has been given, so the kernel may have chosen it. */
-    bool exact;          /* The kernel can have had no other size. */
-    uint64_t kernel_max;
+    uint64_t at;
+    enum position_origin origin;
+    struct tc_call *call;   /* These two are set when the kernel is asked for its size. */
+    struct size_range current;
 };
 
-/* Call it when the request arrives. */
-struct series_position series_position(const struct inode *i, uint64_t position);
-/* Whether the kernel may have chosen the position without knowing the file's true size. The write lease must be held. */
-bool series_position_outdated(const struct inode *i, struct series_position p, uint64_t position);
+/* Call it when the request arrives. With @any_replaced, every size that the kernel has had since the last write counts. */
+struct series_position series_position(const struct inode *i, uint64_t at, bool any_replaced);
+/*
+ * Asks the kernel for its size if the origin is uncertain. Returns true if @call has left the lease and waits for that. Without an answer,
+ * the position counts as the kernel's.
+ */
+bool series_position_waits(struct tc_call *call, struct series_position *p);
 
 /* Records the arrival of a request. Returns whether it continues the series. */
 bool series_request(struct tc_file *f, uint64_t off, size_t len, bool append);
@@ -44,5 +51,7 @@ void series_writing(struct tc_file *f);
 void series_written(struct tc_file *f, bool displaced);
 /* Records that a direct request has failed with @error. With 0, records that the kernel will no longer try to undo one. */
 void series_set_error(struct tc_file *f, int error);
+/* Whether @f is known to be used in a way that lets the kernel undo a write. */
+bool series_is_direct(const struct tc_file *f);
 /* The size nearest to @size that removes only what the series has written. The write lease must be held. */
 uint64_t series_undo_size(const struct tc_file *f, uint64_t size);

@@ -42,7 +42,7 @@ static void clone_done(struct rpc *r, int status, const void *res)
     if (status == 0 && e->has_attr && e->attr.size > k->req.off) {
         inode_take_attr(call->c, call->ino, &e->attr, false, true);
         k->end = k->req.off + MIN(e->attr.size - k->req.off, k->len);
-        size_bounds_extended(&call->ino->kernel.size, k->end);
+        kernel_size_extended(call->ino, k->end);
     }
     call_finish(call, k->end ? 0 : -TC_E_OPNOTSUPP);
 }

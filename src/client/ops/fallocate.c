@@ -76,7 +76,7 @@ static void fallocate_tick(struct tc_call *call)
     if (size_bounds_now(&i->kernel.size).min < i->x->rec->size) /* The update that this needs must not be skipped. */
         kernel_size_extending(i, keep ? 0 : end);
     else
-        size_bounds_extended(&i->kernel.size, keep ? 0 : end);
+        kernel_size_extended(i, keep ? 0 : end);
     write_changed(c, i, keep ? 0 : end);
     call_finish(call, 0);
 }

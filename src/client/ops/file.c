@@ -86,6 +86,7 @@ void file_unref(struct tc_client *c, struct tc_file *f)
     outside_file_closed(f);
     readahead_close(c, f);
     DL_DELETE(i->files, f);
+    takeover_save_size(i);
     free(f->lockers);
     free(f);
     if (i->locks && i->locks->owes)

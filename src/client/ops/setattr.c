@@ -235,9 +235,15 @@ static bool undo_waits(struct setattr_call *s)
 
     if (lease_need_x(call, i))
         return true;
-    if (s->unseen && s->undo_to != i->x->rec->size && !series_position_outdated(i, s->position, s->undo_to)) {
-        s->undoes = false;
-        return false;
+    if (s->unseen && s->undo_to != i->x->rec->size) {
+        /* To extend the file destroys nothing, and only a descriptor that fcntl() has changed could be undoing a write. */
+        bool harmless = s->undo_to > i->x->rec->size && !series_is_direct(call->file);
+
+        if (!harmless && series_position_waits(call, &s->position))
+            return true;
+        s->undoes = !harmless && s->position.origin != POSITION_CALLER;
+        if (!s->undoes)
+            return false;
     }
     s->unseen = false;
     s->set.size = series_undo_size(call->file, s->undo_to);
@@ -247,9 +253,9 @@ static bool undo_waits(struct setattr_call *s)
     /* If this was ftruncate(), the caller's next attempt must not look like an undo again. */
     if (!s->undo_refused && s->set.size > s->undo_to) {
         s->undo_refused = true;
-        kernel_size_catch_up(call->c, i, false);
+        kernel_size_catch_up(call->c, i, true);
     }
-    if (!s->undo_refused || !kernel_size_wait_write(call, false))
+    if (!s->undo_refused || !kernel_size_wait_write(call, true))
         entry_finish(&s->e, i);
     return true;
 }
@@ -305,8 +311,10 @@ static void setattr_answer(struct tc_call *call, int status)
     if (s->undoes && call->ino)
         size_bounds_write_ended(&call->ino->kernel.size);
     entry_answer(call, incomplete ? -TC_E_IO : status);
-    if (call->file) /* This follows the reply, because a daemon that takes over must decide an unanswered request the same way. */
+    if (call->file) { /* This follows the reply, because a daemon that takes over must decide an unanswered request the same way. */
         series_set_error(call->file, 0);
+        takeover_save_size(call->ino);
+    }
     if (s->set.mask & SET_SIZE)
         recall_truncation_ended(call->c, call->ino);
 }
@@ -349,28 +357,33 @@ struct tc_call *tc_file_setattr(struct tc_client *c, struct tc_file *f, const st
     return setattr_start(call, set, false, fn);
 }
 
-static struct tc_call *undo_start(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, bool unseen, tc_entry_fn *fn,
-                                  void *arg)
+/* @position is NULL if the caller is known to be writing. */
+static struct tc_call *undo_start(struct tc_client *c, struct tc_file *f, const struct setattr_req *set,
+                                  const struct series_position *position, tc_entry_fn *fn, void *arg)
 {
     struct tc_call *call = call_op(&c->calls, &setattr_kind, arg);
     struct setattr_call *s = container_of(call, struct setattr_call, e.call);
 
     call->file = file_ref(f);
-    s->position = series_position(f->ino, set->size);
-    s->unseen = unseen;
-    s->undoes = !unseen || s->position.is_kernel_size;
+    if (position)
+        s->position = *position;
+    s->unseen = position != NULL;
+    s->undoes = !position || position->origin != POSITION_CALLER;
     s->undo_to = set->size;
     return setattr_start(call, set, false, fn);
 }
 
 struct tc_call *tc_undo_write(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, tc_entry_fn *fn, void *arg)
 {
-    return undo_start(c, f, set, false, fn, arg);
+    return undo_start(c, f, set, NULL, fn, arg);
 }
 
-struct tc_call *tc_truncate_unseen(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, tc_entry_fn *fn, void *arg)
+struct tc_call *tc_truncate_unseen(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, bool writer, tc_entry_fn *fn,
+                                   void *arg)
 {
-    return undo_start(c, f, set, true, fn, arg);
+    struct series_position position = series_position(f->ino, set->size, writer || (f->flags & FILE_WRITE_FAILED));
+
+    return undo_start(c, f, set, &position, fn, arg);
 }
 
 struct tc_call *tc_setattr(struct tc_client *c, const struct setattr_req *set, tc_entry_fn *fn, void *arg)

@@ -169,7 +169,7 @@ static void write_finish(struct write_call *w)
     if (w->from_kernel)
         kernel_size_extending(call->ino, w->kernel_end);
     else
-        size_bounds_extended(&call->ino->kernel.size, w->kernel_end);
+        kernel_size_extended(call->ino, w->kernel_end);
     call_leave(call);
     if (!call->file || !(call->file->flags & TC_OPEN_SYNC)) {
         call_finish(call, 0);
@@ -296,7 +296,9 @@ static bool overwrite_refused(struct write_call *w)
     struct tc_call *call = &w->w.call;
 
     if (!w->refused) {
-        if (!series_position_outdated(call->ino, w->position, w->off))
+        if (w->off < call->ino->x->rec->size && series_position_waits(call, &w->position))
+            return true;
+        if (w->position.origin == POSITION_CALLER)
             return false;
         if (overwrite_check_waits(w))
             return true;
@@ -304,9 +306,9 @@ static bool overwrite_refused(struct write_call *w)
             return false;
         LOG_WARN("client", "refused a write over another client's data, because it may be an append and its caller cannot be inspected",
                  "ino=%lu offset=%lu", (unsigned long)call->ino->ino, (unsigned long)w->off);
-        kernel_size_catch_up(call->c, call->ino, w->direct);
+        kernel_size_catch_up(call->c, call->ino, true);
     }
-    if (kernel_size_wait_write(call, w->direct))
+    if (kernel_size_wait_write(call, true))
         return true;
     call->file->series.refused = w->direct;
     call_finish(call, -TC_E_IO);
@@ -453,6 +455,8 @@ static void write_answer(struct tc_call *call, int status)
         series_set_error(call->file, status < 0 ? status : call->file->series.error);
     if (call->fn.write)
         call->fn.write(call->arg, status, status == 0 ? w->len : 0, w->off);
+    if (w->from_kernel) /* This follows the reply, because a daemon that takes over must decide an unanswered request the same way. */
+        takeover_save_size(call->ino);
 }
 
 static void write_fini(struct tc_call *call)
@@ -491,7 +495,7 @@ struct tc_call *tc_write_with(struct tc_client *c, struct tc_file *f, struct buf
     w->w.kill_priv = flags & TC_WRITE_KILL_PRIV;
     w->from_kernel = flags & (TC_WRITE_PAGED | TC_WRITE_DIRECT);
     w->direct = flags & TC_WRITE_DIRECT;
-    w->position = series_position(f->ino, off);
+    w->position = series_position(f->ino, off, false);
     w->continues = w->from_kernel && series_request(f, off, len, w->append);
     if (w->append || (w->from_kernel && f->series.may_append))
         DL_APPEND(f->series.appends, w);

@@ -15,6 +15,8 @@
  */
 #include "client/takeover/takeover_internal.h"
 
+#include <stdatomic.h>
+
 #include "common/base/log.h"
 #include "common/env/takeover_memory.h"
 
@@ -25,6 +27,19 @@ void takeover_save_errors(const struct tc_file *f)
     f->kept->flags = f->flags;
     f->kept->failed = (uint32_t)f->failed + f->lock_lost;
     f->kept->error = tc_error_to_wire(f->error);
+}
+
+void takeover_save_size(const struct inode *i)
+{
+    struct kept_file *k = i->files && i->c->link.keep ? i->files->kept : NULL;
+
+    if (!k || takeover_mem_size(k) < sizeof(*k))
+        return;
+    k->size_generation = 0;
+    atomic_signal_fence(memory_order_seq_cst);
+    k->size = size_bounds_history(&i->kernel.size);
+    atomic_signal_fence(memory_order_seq_cst);
+    k->size_generation = i->c->cfg.generation;
 }
 
 /* ---- leases ---------------------------------------------------------------------------------------------------------- */

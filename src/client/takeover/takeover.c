@@ -57,6 +57,7 @@ uint64_t tc_file_number(struct tc_client *c, struct tc_file *f, uint64_t request
     f->kept->file = f;
     f->kept->flags = f->flags;
     takeover_save_errors(f);
+    takeover_save_size(f->ino);
     takeover_mem_add_kind(f->kept, RECORD_FILE);
     return takeover_mem_id(c->link.keep, f->kept);
 }
@@ -102,6 +103,11 @@ bool tc_dir_end(struct tc_client *c, uint64_t number)
     return k || is_address(number);
 }
 
+static const struct size_history *size_history_of(const struct tc_client *c, const struct kept_file *k)
+{
+    return takeover_mem_size(k) >= sizeof(*k) && k->size_generation && k->size_generation + 1 == c->cfg.generation ? &k->size : NULL;
+}
+
 static void files_restore(struct tc_client *c)
 {
     void **list = takeover_mem_list(c->link.keep, RECORD_FILE);
@@ -125,7 +131,8 @@ static void files_restore(struct tc_client *c)
         }
         i = inode_find(c, k->ino);
         lease_set_held(i, LEASE_INHERITED, i->held | LEASE_O); /* The servers have this reference, so lease lists must include it. */
-        kernel_size_unknown(c, i);
+        if (i->opens == 1 || size_history_of(c, k))
+            kernel_size_inherit(c, i, size_history_of(c, k));
     }
     free(list);
 }

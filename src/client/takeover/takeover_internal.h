@@ -25,6 +25,9 @@ struct kept_file {
     uint32_t dir; /* nonzero for a directory */
     uint32_t failed; /* tc_file.failed plus tc_file.lock_lost; releases up to 0.4.0 only test it for 0 */
     uint32_t error; /* an error that has yet to be reported, in its wire encoding */
+    /* Releases up to 0.4.0 have neither field, and leave them outdated. They are kept only for the first open file of an inode. */
+    uint64_t size_generation; /* that of the process which has saved the history; 0 if none has, or while it does */
+    struct size_history size;
 };
 
 /* Counts the live blocks of one record, on the heap. The record is released with the last of them. */

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The daemon never waits for one of its callers, and loses no data when it cannot inspect them (docs/internals/FUSE.md 11)."""
+import concurrent.futures
 import contextlib
 import ctypes
 import errno
@@ -9,6 +10,7 @@ import itertools
 import mmap
 import os
 import signal
+import struct
 import subprocess
 import sys
 import time
@@ -262,21 +264,122 @@ def unseen_append(c, far):
     assert blocks(theirs) == 'b' * 1024
 
 
+@contextlib.contextmanager
+def stopped_daemon(mount):
+    """Yields the daemon's process ID. It is the child of the supervisor, which under unshare(1) is itself a child."""
+    supervisor = mount.served_by() if mount.args[0] == 'unshare' else mount.proc.pid
+    daemon = int(read('/proc/%d/task/%d/children' % (supervisor, supervisor)).split()[0])
+    os.kill(daemon, signal.SIGSTOP)
+    try:
+        wait_until('the daemon stops', lambda: 'stopped' in read('/proc/%d/status' % daemon), 60)
+        yield daemon
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(daemon, signal.SIGCONT)
+
+
+def start_blocked(pool, call, fd):
+    """Returns the future of call(fd) once a thread sleeps in a system call on that descriptor."""
+    def blocked():
+        return any(read('/proc/self/task/%s/syscall' % tid).split()[1:2] == [hex(fd)] for tid in os.listdir('/proc/self/task')
+                   if int(tid) != os.getpid())
+
+    future = pool.submit(call, fd)
+    wait_until('the call blocks', blocked, 60)
+    return future
+
+
+def write_bad_buffer(fd):
+    """The kernel undoes this write, which it never sends, because it reaches beyond the cached size."""
+    assert libc.pwrite(fd, None, ctypes.c_size_t(PAGE), ctypes.c_int64(1 << 20)) == -1 and ctypes.get_errno() == errno.EFAULT
+
+
+def refused_append(fd, data=None):
+    assert fails_with(errno.EIO, os.pwritev, fd, [data or block('c')], 0, os.RWF_APPEND)
+    os.pwritev(fd, [block('c')], 0, os.RWF_APPEND)
+
+
+def refused_overwrite(fd):
+    assert fails_with(errno.EIO, os.pwrite, fd, block('c'), 2 * PAGE)
+    os.pwrite(fd, block('c'), 2 * PAGE)
+
+
+def calls_across_takeover(mount, far, prefix, disturbance):
+    """Each call is the first on its file that the new daemon sees. Only those that would destroy the other client's block fail."""
+    calls = [(write_bad_buffer, os.O_DIRECT, 'b', 'aab'), (refused_append, os.O_DIRECT, 'b', 'aabc'), (refused_append, 0, 'b', 'aabc'),
+             (lambda fd: os.pwrite(fd, block('c'), PAGE), 0, 'b', 'acb'), (lambda fd: os.ftruncate(fd, PAGE), 0, 'b', 'a'),
+             (lambda fd: os.pwrite(fd, block('c'), 0), 0, '', 'ca'), (lambda fd: os.ftruncate(fd, 0), 0, '', ''),
+             (lambda fd: os.pwritev(fd, [block('c')], 0, os.RWF_APPEND), os.O_DIRECT, '', 'aac'), (refused_overwrite, 0, 'b', 'aac')]
+    names = ['/%s-%d' % (prefix, n) for n in range(len(calls))]
+    with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(len(calls)) as pool:
+        fds = [stack.enter_context(opened(mount.path + name, os.O_WRONLY | os.O_CREAT | call[1])) for name, call in zip(names, calls)]
+        for name, fd, (_, _, theirs, _) in zip(names, fds, calls):
+            os.writev(fd, [block('a')] * 2)
+            if theirs:
+                append(far.path + name, theirs)
+        with disturbance:
+            with stopped_daemon(mount) as daemon:
+                futures = [start_blocked(pool, call[0], fd) for fd, call in zip(fds, calls)]
+                os.kill(daemon, signal.SIGKILL)
+            concurrent.futures.wait(futures)
+        found = [blocks(far.path + name) for name in names]
+        assert found == [call[-1] for call in calls], found
+        for future in futures:
+            future.result()
+
+
+@contextlib.contextmanager
+def covered(mount):
+    subprocess.run(['mount', '-t', 'tmpfs', 'cover', mount.path], check=True)
+    try:
+        yield
+    finally:
+        subprocess.run(['umount', mount.path], check=True)
+
+
+@suite.case
+def unseen_across_takeover(c, far):
+    """On a covered mount, the daemon can neither ask the kernel for a size nor complete an update."""
+    mount = c.mounted('other-namespace')
+    calls_across_takeover(mount, far, 'takeover', contextlib.nullcontext())
+    calls_across_takeover(mount, far, 'covered-takeover', covered(mount))
+
+
+@suite.case
+def unseen_overtaken(c, far):
+    """An append has taken its offset, and waits for a page of its buffer while the kernel's size is updated."""
+    mount, slow = c.mounted('other-namespace'), c.mounted('near')
+    for name, flags in ('/overtaken-direct', os.O_WRONLY | os.O_DIRECT), ('/overtaken', os.O_RDWR):
+        write(far.path + name + '-buffer', 'c' * PAGE)
+        with opened(mount.path + name, flags | os.O_CREAT) as fd, opened(slow.path + name + '-buffer', os.O_RDONLY) as source:
+            with mmap.mmap(source, PAGE, prot=mmap.PROT_READ) as data, concurrent.futures.ThreadPoolExecutor() as pool:
+                with stopped_daemon(slow):
+                    future = start_blocked(pool, lambda fd: refused_append(fd, data), fd)
+                    append(far.path + name, 'b')
+                    assert os.fstat(fd).st_size == PAGE
+                future.result()
+        assert blocks(far.path + name) == 'bc'
+
+
 @suite.case
 def unseen_truncate_after_refusal(c, far):
-    """Only a truncation that would delete another client's data has to be repeated."""
+    """A program removes its records after a refused append, whoever else has written to the file."""
     mine, theirs = c.mounted('other-namespace').path + '/quota/log', far.path + '/quota/log'
     os.mkdir(far.path + '/quota')
     c.tercet('quota', 'set', far.path + '/quota', '--bytes=1M')
     with opened(mine, os.O_WRONLY | os.O_CREAT | os.O_APPEND) as fd:
-        os.write(fd, b'a' * 256 * PAGE)
-        assert fails_with(errno.EDQUOT, os.write, fd, b'a')
-        os.ftruncate(fd, 0)
+        for fill in (lambda: os.write(fd, b'a' * 256 * PAGE), lambda: write(theirs, 'b' * 256 * PAGE),
+                     lambda: (os.write(fd, b'a' * 128 * PAGE), os.utime(fd, (1, 1)), os.write(fd, b'a' * 128 * PAGE))):
+            fill()
+            assert fails_with(errno.EDQUOT, os.write, fd, b'a')
+            os.ftruncate(fd, 0)
+            assert blocks(theirs) == ''
         write(theirs, 'b' * 256 * PAGE)
-        assert fails_with(errno.EDQUOT, os.write, fd, b'a')
-        assert fails_with(errno.EIO, os.ftruncate, fd, 0) and blocks(theirs) == 'b' * 256
-        os.ftruncate(fd, 0)
-    assert blocks(theirs) == ''
+        if 'aio' not in ways.unavailable():  # The kernel undoes only an asynchronous append.
+            data = block('a')
+            vector = struct.pack('PN', ctypes.addressof(ctypes.c_char.from_buffer(data)), PAGE)
+            assert ways.async_library().transfer_aio(True, fd, vector, 0, ctypes.c_int64(0), 0) == -errno.EDQUOT
+    assert blocks(theirs) == 'b' * 256
 
 
 @suite.case
@@ -302,6 +405,13 @@ def unseen_ordinary_calls(c, far):
             change()
             fcntl.flock(fd, fcntl.LOCK_UN)
     assert blocks(theirs) == 'abababc'
+    with opened(mine, os.O_WRONLY) as fd:
+        os.truncate(theirs, PAGE)
+        os.ftruncate(fd, 7 * PAGE)  # This is the kernel's size, but nothing is lost.
+        append(theirs, 'b')
+        os.fstat(fd)
+        os.pwrite(fd, block('c'), 7 * PAGE)
+    assert blocks(theirs) == 'a' + '\0' * 6 + 'c'
 
 
 @suite.case
@@ -324,8 +434,7 @@ def uring_truncate(c, far):
         assert (truncate(0), blocks(theirs)) == (0, '')
         os.write(fd, block('a'))
         os.truncate(theirs, 0)
-        wait_until('the kernel has the smaller size', lambda: truncate(1) == 0, 60)
-        assert blocks(theirs) == '\0'
+        assert (truncate(1), blocks(theirs)) == (0, '\0')
 
 
 @suite.case
@@ -364,8 +473,8 @@ def old_kernel(c, far):
     assert blocks(far.path + '/old') == 'bababa'
 
 
-CASES = [exec_beside_changes, blocked_proc, unseen_undo, unseen_append, unseen_truncate_after_refusal, unseen_ordinary_calls,
-         uring_truncate, programs_of_32_bits, old_kernel, many_groups]
+CASES = [exec_beside_changes, blocked_proc, unseen_undo, unseen_append, unseen_across_takeover, unseen_overtaken,
+         unseen_truncate_after_refusal, unseen_ordinary_calls, uring_truncate, programs_of_32_bits, old_kernel, many_groups]
 
 
 def main():

@@ -69,8 +69,6 @@ def refused_direct_writes(mine, theirs, blind):
         assert fails_with(errno.EDQUOT, os.pwrite, fd, mmap.mmap(-1, MIB), 6 * MIB)
         assert content(theirs) == data[:100], 'the failed write restored the old size'  # Promise: failed-write, quota-write
 
-        if blind:  # The kernel may have had the size 0 as well, until the update that follows the failed write has ended.
-            wait_until('the truncation is accepted', lambda: not may_fail_with(errno.EIO, os.ftruncate, fd, 0), 60)
         os.ftruncate(fd, 0)
         write(theirs, data)
         # The kernel sends exactly the request with which it undoes a write, so only the system call shows the difference.
