@@ -176,7 +176,7 @@ static const struct {
     {MSG_FATE, ""},
     {MSG_LEASE_GET_READ, "ino"},
     {MSG_LEASE_RELEASE, "items.ino"},
-    {MSG_RECALL_ACK, "items.ino"},
+    {MSG_RECALL_ACK, "items.ino blocked.ino"},
     {MSG_WHO_LEADS, ""},
     {MSG_STATUS, "-"},
     {MSG_FORMAT, "-"},

@@ -717,12 +717,15 @@ void lease_ask(struct tc_client *c, struct inode *i, uint64_t recall); /* have s
 void lease_list(struct tc_client *c); /* send the complete list for link.want_gen_term, want_gen_n; session_listed() follows */
 void lease_ended(struct tc_client *c, struct inode *i, uint32_t keep); /* S or X is over; O may be kept */
 void lease_ack(struct tc_client *c, const struct recall *rc, uint32_t keep);
+void lease_report_blocked(struct tc_client *c, const struct inode *i); /* asks the leader to let its truncation go first */
 void recall_progress(struct tc_client *c, struct inode *i); /* something a recall may wait for has happened */
 void recalls_drop(struct tc_client *c, struct inode *i); /* acknowledge all: nothing is held any more */
 void recalls_fini(struct tc_client *c, struct inode *i); /* The client is being freed, so nothing is acknowledged. */
 /* Call these around a truncation of @i, which can block the invalidation that a recall waits for (PROTOCOL 8.3). */
 void recall_truncation_began(struct tc_client *c, struct inode *i);
 void recall_truncation_ended(struct tc_client *c, struct inode *i);
+/* Whether a truncation that has not been sent must fail, because it has blocked a recall for too long. */
+bool recall_refuses_truncation(struct tc_client *c, const struct inode *i);
 void recall_purge_now(struct tc_client *c, struct inode *i);
 void recall_commit_done(struct tc_client *c, struct inode *i);
 void recalls_of_own(struct tc_client *c, struct inode *d); /* D is S by now */

@@ -95,6 +95,10 @@ bool lease_need_s(struct tc_call *call, struct inode *i)
         call_finish(call, -TC_E_STALE);
         return true;
     }
+    if (i->recall.paused) {
+        call_wait(call, &i->wq);
+        return true;
+    }
     if (lease_s_ok(c, i) || tc_is_snapshots(i->ino)) /* A list of snapshots is never leased or cached (PROTOCOL 13.14). */
         return false;
     if (lost_lease_wait(call, i))
@@ -170,6 +174,7 @@ void writer_leave(struct tc_call *call)
 
     ASSERT(i->writers > 0);
     i->writers--;
+    i->read_gen += i->recall.paused; /* Its pages may have been filled behind the purge. */
     lease_hold_used(call->c, i, call->began);
     if (i->phase != RECALL_IDLE)
         recall_progress(call->c, i);
@@ -595,4 +600,13 @@ void lease_ack(struct tc_client *c, const struct recall *rc, uint32_t keep)
     lease_batch_add(&c->acks, (struct lease_item){.ino = rc->ino->ino, .gterm = rc->gterm, .gcount = rc->gcount, .kind = rc->kind,
                                                   .recall = rc->counter, .keep = keep});
     env_defer(c->env, &c->ack_task);
+}
+
+void lease_report_blocked(struct tc_client *c, const struct inode *i)
+{
+    struct lease_item *item = tc_malloc(sizeof(*item));
+    struct recall_ack_req req = {.blocked = {item, 1}};
+
+    *item = (struct lease_item){.ino = i->ino, .gterm = i->gterm, .gcount = i->gcount, .kind = i->held};
+    RPC(c, MSG_RECALL_ACK, RPC_READ | RPC_URGENT | RPC_HEAP_ARG, recall_ack_req, &req, empty_msg, items_done, item);
 }

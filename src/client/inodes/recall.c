@@ -40,6 +40,7 @@ void recalls_fini(struct tc_client *c, struct inode *i)
 {
     inode_pin(i); /* The caller frees it. */
     lease_hold_drop(c, i);
+    env_timer_cancel(c->env, &i->recall.blocked_timer);
     while (i->recall.list)
         recall_free(c, i->recall.list);
 }
@@ -58,7 +59,9 @@ static bool ends_lease(const struct recall *rc)
 static void machine_idle(struct tc_client *c, struct inode *i)
 {
     lease_set_phase(i, RECALL_IDLE);
-    i->recall.unasked = i->recall.yields = false;
+    i->recall.unasked = i->recall.yields = i->recall.paused = false;
+    i->recall.blocked_since = 0;
+    env_timer_cancel(c->env, &i->recall.blocked_timer);
     i->recall.overdue = i->recall.overdue && i->fetching; /* The same block must not delay the next recall again. */
     evict_lease_ended(c, i);
 }
@@ -125,6 +128,9 @@ static void recall_simple(struct tc_client *c, struct recall *rc)
 #define TRUNCATE_WAIT_NS (200 * NS_PER_MS)
 #define PURGE_BUSY_NS (100 * NS_PER_MS)    /* Then reads and writes are held back, so that the purge can finish. */
 #define PURGE_BLOCKED_NS (500 * NS_PER_MS) /* A purge that is only slow should rarely be taken for one that is blocked. */
+#define PURGE_BLOCKED_AGAIN_NS (2 * NS_PER_MS) /* Between two truncations, the kernel may write back only one page. */
+#define BLOCKED_REPORT_NS (50 * NS_PER_MS)
+#define BLOCKED_MAX_NS (3 * NS_PER_S) /* A truncation that has gone first may have to wait 2 s for the lease of a dead client. */
 #define USERS_WAIT_NS (10 * NS_PER_S) /* for writers and then for readers; the leader expires the session after 30 s */
 
 /* ---- the machine ---------------------------------------------------------------------------------------------------- */
@@ -233,6 +239,7 @@ static void machine_commit(struct tc_client *c, struct inode *i)
 /* The lease is over already, without its caches having been dropped: nobody gets in until they are. */
 void recall_purge_now(struct tc_client *c, struct inode *i)
 {
+    i->recall.paused = false;
     lease_set_phase(i, RECALL_BLOCK);
     i->recall.downgrade = false;
     i->recall.purge_read_gen = i->read_gen - 1;
@@ -321,7 +328,7 @@ static bool purge_is_overdue(struct tc_client *c, struct inode *i, uint64_t limi
 {
     struct inode_recall *r = &i->recall;
 
-    if (!outside_may_be_dirty(i))
+    if (!outside_mappable(i))
         return false;
     r->purge_since = r->purge_since ? r->purge_since : env_now(c->env);
     if (env_now(c->env) >= r->purge_since + limit)
@@ -330,29 +337,71 @@ static bool purge_is_overdue(struct tc_client *c, struct inode *i, uint64_t limi
     return false;
 }
 
+/* ---- truncations that block the purge (PROTOCOL 8.3) ---- */
+
+/* Without a lease, nobody waits for the purge, and the truncation does not wait for any recall. */
+static bool is_blocked(const struct inode *i)
+{
+    return i->recall.truncations > 0 && (i->x || ((i->held & LEASE_S) && i->recall.purge_pending > 0));
+}
+
 /*
  * Returns true if the recall must wait for its last purge. The kernel does not write dirty pages back while it waits for a truncation,
- * which in turn waits for this recall (PROTOCOL 8.3). With the write lease, the truncation then goes first. Without it, the truncation is
- * queued at the leader behind the recall, which therefore continues without its purge.
+ * which in turn waits for this recall. The recall then pauses, and lets the truncation go first.
  */
 static bool last_purge_waits(struct tc_client *c, struct inode *i)
 {
-    if (i->recall.purge_pending == 0)
+    struct inode_recall *r = &i->recall;
+
+    if (r->purge_pending == 0)
         return false;
-    if (i->recall.truncations == 0 || !purge_is_overdue(c, i, PURGE_BLOCKED_NS))
+    if (r->truncations == 0 || !purge_is_overdue(c, i, r->blocked_since ? PURGE_BLOCKED_AGAIN_NS : PURGE_BLOCKED_NS))
         return true;
-    if (!i->x)
+    if (!is_blocked(i))
         return false;
-    i->recall.paused = true;
+    r->paused = true;
+    r->blocked_since = r->blocked_since ? r->blocked_since : env_now(c->env);
     lease_set_phase(i, RECALL_IDLE);
     waitq_wake(&i->wq);
     waitq_wake(&i->io_wq);
+    if (!i->x)
+        env_timer_set(c->env, &r->blocked_timer, env_now(c->env));
     return true;
+}
+
+/* The report is repeated, because it has no effect until the leader has the request for the write lease. */
+static void blocked_tick(struct env_timer *t)
+{
+    struct inode *i = container_of(t, struct inode, recall.blocked_timer);
+    struct tc_client *c = i->c;
+
+    recall_progress(c, i);
+    if (!i->recall.paused || i->x)
+        return;
+    lease_report_blocked(c, i);
+    waitq_wake(&i->wq);
+    env_timer_set(c->env, t, env_now(c->env) + BLOCKED_REPORT_NS);
+}
+
+/* Reads were held back during the pause, so the purge that is running may suffice. */
+static void pause_end(struct tc_client *c, struct inode *i)
+{
+    i->recall.paused = false;
+    i->recall.purge_since = 0;
+    env_timer_cancel(c->env, &i->recall.blocked_timer);
+    waitq_wake(&i->wq);
+    if ((i->x && i->x->truncating) || !machine_wanted(i, &i->recall.downgrade) || i->recall.downgrade)
+        return;
+    i->read_gen += i->writers;
+    lease_set_phase(i, RECALL_DRAIN);
+    lease_set_phase(i, RECALL_PURGE);
+    lease_set_phase(i, RECALL_BLOCK);
 }
 
 void recall_truncation_began(struct tc_client *c, struct inode *i)
 {
     i->recall.truncations++;
+    i->recall.blocked_timer.fn = blocked_tick;
     if (i->recall.purge_pending)
         recall_progress(c, i);
 }
@@ -362,18 +411,16 @@ void recall_truncation_ended(struct tc_client *c, struct inode *i)
     if (--i->recall.truncations > 0)
         return;
     i->recall.purge_since = 0;
-    if (!i->recall.paused)
-        return;
-    i->recall.paused = false;
-    /* Page faults are held back at once. Otherwise the next truncation could find dirty pages again, and so on forever. */
-    if (i->phase == RECALL_IDLE && i->x && !i->x->truncating && machine_wanted(i, &i->recall.downgrade) && !i->recall.downgrade) {
-        lease_set_phase(i, RECALL_DRAIN);
-        lease_set_phase(i, RECALL_PURGE);
-        lease_set_phase(i, RECALL_BLOCK);
-        i->recall.purge_read_gen = i->read_gen - 1;
-    }
-    recall_progress(c, i);
+    if (i->recall.paused)
+        recall_progress(c, i);
 }
+
+bool recall_refuses_truncation(struct tc_client *c, const struct inode *i)
+{
+    return i->recall.paused && !i->x && session_caching(&c->link) && env_now(c->env) >= i->recall.blocked_since + BLOCKED_MAX_NS;
+}
+
+/* ---- the steps ---- */
 
 /* One step; true: try the next. */
 static bool machine_step(struct tc_client *c, struct inode *i)
@@ -382,7 +429,13 @@ static bool machine_step(struct tc_client *c, struct inode *i)
 
     switch (i->phase) {
     case RECALL_IDLE:
-        if ((i->recall.paused && i->x) || !machine_wanted(i, &i->recall.downgrade))
+        if (i->recall.paused) {
+            if (is_blocked(i))
+                return false;
+            pause_end(c, i);
+            return true;
+        }
+        if (!machine_wanted(i, &i->recall.downgrade))
             return false;
         lease_set_phase(i, RECALL_DRAIN);
         i->recall.purge_pass = 0;

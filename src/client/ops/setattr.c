@@ -123,6 +123,16 @@ static void setattr_done(struct rpc *r, int status, const void *res)
         call_finish(call, status);
 }
 
+/* A truncation that may block the recall of a read lease must be able to fail, so it is not sent before it can go first (PROTOCOL 8.3). */
+static bool needs_write_lease(const struct setattr_call *s)
+{
+    const struct inode *i = s->e.call.ino;
+
+    if (s->crowded || (s->grows && !s->reach.raised))
+        return true;
+    return !s->to_open && i->c->cfg.invalidate_inode && (i->held & LEASE_S) && outside_mappable(i);
+}
+
 /* Wait until a truncate may be sent. True: the call waits. */
 static bool truncate_ready(struct setattr_call *s)
 {
@@ -140,7 +150,7 @@ static bool truncate_ready(struct setattr_call *s)
         call_wait(call, i->x && i->phase == RECALL_IDLE ? &i->io_wq : &i->wq);
         return true;
     }
-    if (((s->crowded || (s->grows && !s->reach.raised)) && !i->x) || i->saved || (i->x && i->x->doubt))
+    if ((!i->x && needs_write_lease(s)) || i->saved || (i->x && i->x->doubt))
         return lease_need_x(call, i);
     if (i->x && reservation_waits(call, &s->reach, s->set.size))
         return true;
@@ -268,6 +278,10 @@ static void setattr_tick(struct tc_call *call)
 
     if (s->sent || file_refuses(call) || reservation_reply_waits(call, &s->reach, s->set.size))
         return;
+    if ((s->set.mask & SET_SIZE) && !s->to_open && recall_refuses_truncation(call->c, i)) {
+        call_finish(call, -TC_E_INTR);
+        return;
+    }
     if (s->undoes ? change_waits(call, NULL, NULL) : attr_change_waits(call)) /* No application would see the error of an undo. */
         return;
     if (!(s->set.mask & SET_SIZE) && (lost_lock_refuses(call) || bulk_setattr_waits(call, i)))

@@ -419,7 +419,12 @@ WIRE_DECLARE(lease_list_req, LEASE_LIST_REQ)
     S(req_ctx, ctx, 1, true)                                                                   \
     L(lease_item, items, 2, true)
 WIRE_DECLARE(lease_release_req, LEASE_RELEASE_REQ)
-WIRE_DECLARE(recall_ack_req, LEASE_RELEASE_REQ)
+
+#define RECALL_ACK_REQ(F, S, L)                                                                \
+    S(req_ctx, ctx, 1, true)                                                                   \
+    L(lease_item, items, 2, true)                                                              \
+    L(lease_item, blocked, 3, false) /* read leases whose recall a truncation blocks (PROTOCOL 8.3) */
+WIRE_DECLARE(recall_ack_req, RECALL_ACK_REQ)
 
 /* After expiry: the fate of requests that were in flight (PROTOCOL 2.2). */
 #define FATE_REQ(F, S, L)                                                                      \

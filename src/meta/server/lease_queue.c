@@ -79,6 +79,36 @@ void lease_op_bypass(struct leases *l, struct lease_op *op)
     op->state = LEASE_OP_PROPOSED;
 }
 
+static bool read_lease_is_recalled(const struct lease_session *s, uint64_t ino)
+{
+    const struct lease_recall *c = lease_recalls_of(s, ino);
+
+    while (c && (c->of_x || c->kind != RECALL_ALL || !c->waiters))
+        c = c->same_next;
+    return c != NULL;
+}
+
+void lease_overtake(struct leases *l, const struct lease_session *s, uint64_t ino)
+{
+    struct lease_inode *i = lease_inode_find(l, ino);
+    struct lease_slot *q = i && read_lease_is_recalled(s, ino) ? i->queue : NULL, *first = q;
+
+    while (q && !(q->op->session == s->id && q->op->n == 1 && q->mode == LEASE_MODE_EXCLUSIVE))
+        q = q->next;
+    if (!q || q->op->state != LEASE_OP_QUEUED || q->op->overtook)
+        return;
+    while (first->op->state == LEASE_OP_PROPOSED || first->op->overtook)
+        first = first->next;
+    q->op->overtook = true;
+    if (first == q)
+        return;
+    for (const struct lease_slot *passed = first; passed != q; passed = passed->next)
+        passed->op->overtaken = true;
+    DL_DELETE(i->queue, q);
+    DL_PREPEND_ELEM(i->queue, first, q);
+    op_ready(l, q->op);
+}
+
 /* Is @ahead in the way of @q, both in one queue? */
 static bool slot_blocks(const struct lease_slot *ahead, const struct lease_slot *q)
 {

@@ -78,6 +78,8 @@ struct lease_op {
     unsigned waits;                         /* recalls not completed yet */
     bool on_ready;
     bool bulk; /* It is for a large write, whose throughput matters more than its wait. */
+    bool overtook; /* lease_overtake() has moved it. */
+    bool overtaken; /* Another session may have got the write lease since this operation began its recalls. */
     struct lease_op *prev, *next; /* ready list */
 };
 
@@ -234,6 +236,11 @@ bool lease_op_blocked(const struct lease_op *op);
 void lease_op_proposed(struct leases *l, struct lease_op *op);
 /* IDLE -> PROPOSED at the head of its queues: what must not wait behind a recall (PROTOCOL 3.4). */
 void lease_op_bypass(struct leases *l, struct lease_op *op);
+/*
+ * The holder @s cannot return its read lease on @ino before it has had the write lease (PROTOCOL 8.3). If an operation waits for that
+ * recall, this moves the holder's request ahead of all that are neither proposed nor moved themselves.
+ */
+void lease_overtake(struct leases *l, const struct lease_session *s, uint64_t ino);
 /* Out of all queues and waits, IDLE and empty. Whoever may go on is on the ready list. */
 void lease_op_finish(struct leases *l, struct lease_op *op);
 /* The next operation that may have to move (admissible, or its waits are over); NULL: none. */

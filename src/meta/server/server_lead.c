@@ -439,6 +439,8 @@ void recall_ack(struct meta_server *s, const struct request *q)
         if (c && !c->disowned_at)
             c->disowned_at = env_now(s->env); /* the answer that granted it may be on its way: session_tick() */
     }
+    for (uint32_t i = 0; i < req->blocked.n; i++)
+        lease_overtake(s->lead->leases, &x->lease, req->blocked.items[i].ino);
     server_reply(s, q->peer, q->id, q->type, 0, NULL, NULL);
     server_turn(s);
 }

@@ -180,6 +180,8 @@ static void mutation_ready(struct meta_op *op)
         lease_op_begin(&op->lease);
     }
     ASSERT(op->lease.state == LEASE_OP_RECALLING);
+    op->told = op->told && !op->lease.overtaken;
+    op->lease.overtaken = false;
     if (!op->told && op_wait_dirs(op)) {
         server_turn(op->s);
         return; /* until nobody else holds one of its directories */

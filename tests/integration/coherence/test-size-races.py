@@ -8,7 +8,7 @@ the rest of the last page while the reader may be copying it, as it does on ext4
 
     test-size-races.py [CHANGES]
 """
-import mmap, multiprocessing, os, random, signal, sys, tempfile, threading
+import ctypes, errno, mmap, multiprocessing, os, random, signal, sys, tempfile, threading
 import suite
 from cluster import Cluster, need_fuse, wait_until
 
@@ -128,6 +128,40 @@ def truncate_with_dirty_pages(near, far):
         assert data[:64 * mmap.PAGESIZE:mmap.PAGESIZE] == bytes([len(data) % 256]) * 64, 'stores were lost'
 
 
+def truncate_repeatedly(path, stop, by_path, failures):
+    """Keeps the first 64 pages dirty, and truncates the file to the size that it has. Counts the calls that fail with EINTR."""
+    libc, fd = ctypes.CDLL(None, use_errno=True), os.open(path, os.O_RDWR)
+    size = ctypes.c_long(os.fstat(fd).st_size)
+    with mmap.mmap(fd, 64 * mmap.PAGESIZE) as mapping:
+        while not stop.is_set():
+            mapping[::mmap.PAGESIZE] = b'm' * 64
+            while libc.truncate(path.encode(), size) if by_path else libc.ftruncate(fd, size):
+                assert ctypes.get_errno() == errno.EINTR, os.strerror(ctypes.get_errno())
+                failures.value += 1
+
+
+@suite.case
+def truncate_to_same_size(near, far):
+    """The kernel itself writes back nothing after such a truncation, so the recall has to finish between the calls."""
+    context = multiprocessing.get_context('fork')
+    for by_path in (False, True):
+        name, stop, failures = '/same-size-%s' % by_path, context.Event(), context.Value('i')
+        with open(far.path + name, 'wb', buffering=0) as file:
+            file.truncate(66 * mmap.PAGESIZE)
+            storer = context.Process(target=truncate_repeatedly, args=(near.path + name, stop, by_path, failures))
+            storer.start()
+            try:
+                with open(near.path + name, 'rb', buffering=0) as reader:
+                    wait_until('the stores', lambda: os.pread(reader.fileno(), 1, 0) == b'm')
+                    for n in range(1, max(CHANGES // 30, 1) + 1):
+                        os.pwrite(file.fileno(), bytes([n % 256]), 65 * mmap.PAGESIZE)
+                        assert os.pread(reader.fileno(), 1, 65 * mmap.PAGESIZE) == bytes([n % 256])
+            finally:
+                stop.set()
+                storer.join()
+        assert (storer.exitcode, failures.value) == (0, 0) and not near.said('session expired')
+
+
 def main():
     need_fuse()
     with Cluster() as c:
@@ -139,6 +173,7 @@ def main():
             race(near, far, change, kills=3)
         sendfile_follows(near, far)
         truncate_with_dirty_pages(near, far)
+        truncate_to_same_size(near, far)
 
 
 if __name__ == '__main__':
