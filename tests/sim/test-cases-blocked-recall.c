@@ -222,10 +222,41 @@ START_TEST(two_truncations_end)
 }
 END_TEST
 
+/* The new leader changes nothing until it has every client's list, so the list must not wait for the invalidation. */
+START_TEST(truncation_does_not_delay_a_failover)
+{
+    begin(1);
+    member_kill(cluster_leader(t.s.c));
+    start(WRITER, overwrite);
+    start(FIRST, truncate_file);
+    ck_assert_uint_lt(finish(), 1800);
+    ck_assert_int_eq(t.mappers[FIRST].status, 0);
+}
+END_TEST
+
+START_TEST(pages_do_not_outlive_a_list_that_is_lost)
+{
+    struct tc_client *c;
+
+    begin(1);
+    c = t.s.c->clients[FIRST].tc;
+    member_kill(cluster_leader(t.s.c));
+    t.s.holds[0] = (struct hold){.type = MSG_LEASE_LIST, .kind = WIRE_REQUEST, .ns = UINT64_MAX, .times = 1000};
+    ck_assert(scene_wait(&t.s, &c->link.listing, 2000));
+    scene_cut(&t.s, FIRST, true, true, true);
+    t.s.holds[0].times = 0;
+    scene_run(&t.s, 10);
+    ck_assert(t.mappers[FIRST].has_pages);
+    start(WRITER, overwrite);
+    (void)finish();
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {truncation_overtakes_the_writer, truncation_overtakes_although_reports_are_lost,
-                                  truncation_that_cannot_overtake_fails_without_effect, two_truncations_end};
+                                  truncation_that_cannot_overtake_fails_without_effect, two_truncations_end,
+                                  truncation_does_not_delay_a_failover, pages_do_not_outlive_a_list_that_is_lost};
 
     return cases_run("blocked-recall", tests, ARRAY_SIZE(tests));
 }

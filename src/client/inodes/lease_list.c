@@ -8,8 +8,8 @@
  *
  * Read leases are valid only within a *caching generation*, a period that ends with a leader change or when keepalives go unanswered for
  * too long. The client then drops its read leases, along with its own and the kernel's cached state under them. There is one exception: a
- * limited number of directories whose entries the kernel may still cache can keep their read leases, which is called reasserting them
- * (inode.asserted).
+ * limited number of directories whose entries the kernel may still cache, and of files whose pages may be dirty, can keep their read
+ * leases, which is called reasserting them (inode.asserted).
  *
  * To begin the next generation, the client waits for the invalidations and sends the leader, in pages, the list of all that it still holds:
  * write leases, delegations, references to open files and the reasserted read leases.
@@ -76,7 +76,7 @@ void lease_purged(void *arg)
         lease_list(c);
 }
 
-/* Keeps the read lease of a directory only for the entries that the kernel has cached. The client's own cache is dropped. */
+/* Keeps the read lease only for what the kernel has cached. The client's own attributes and entries are dropped. */
 static void s_keep(struct tc_client *c, struct inode *i)
 {
     lease_batch_add(&c->walk.asserted, (struct lease_item){.ino = i->ino});
@@ -125,11 +125,12 @@ void lease_drop_old_s(struct tc_client *c, struct inode *i)
             c->purges += outside_drop(c, i, false, lease_purged, c);
         return;
     }
-    if (c->walk.keep_names && c->walk.asserted.n < ASSERTED_MAX && outside_names(c, i))
+    if (c->walk.keep_names && c->walk.asserted.n < ASSERTED_MAX && (outside_names(c, i) || outside_may_be_dirty(i)))
         s_keep(c, i);
     else
         lease_ended(c, i, i->opens > 0 ? LEASE_O : 0);
-    lease_purge_outside(c, i);
+    if (!i->asserted || !outside_may_be_dirty(i)) /* A truncation could block the writeback, and with it the list (PROTOCOL 8.3). */
+        lease_purge_outside(c, i);
 }
 
 static void drop_resume(struct env_task *t)
@@ -169,14 +170,17 @@ void lease_asserted(struct tc_client *c)
     }
 }
 
-/* The caching window closed before the list was sent, so the kernel's entries may be stale and no lease is reasserted for them. */
+/* The caching window closed before the list was sent, so the kernel's caches may be stale and no lease is reasserted for them. */
 static void asserted_drop(struct tc_client *c)
 {
     for (unsigned n = 0; n < c->walk.asserted.n; n++) {
         struct inode *i = inode_find(c, c->walk.asserted.items[n].ino);
 
-        if (i && i->asserted && (i->held & LEASE_S)) /* A delegation may have replaced it. */
-            lease_ended(c, i, i->opens > 0 ? LEASE_O : 0);
+        if (!i || !i->asserted || !(i->held & LEASE_S)) /* A write lease or a delegation may have replaced it. */
+            continue;
+        lease_ended(c, i, i->opens > 0 ? LEASE_O : 0);
+        if (i->kernel_pages)
+            lease_purge_outside(c, i);
     }
 }
 

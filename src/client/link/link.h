@@ -40,7 +40,8 @@ struct link_owner {
     bool (*leaving)(struct tc_client *c);       /* whether the client is shutting down and needs no new session */
     void (*taken)(struct tc_client *c);         /* Unspecified leases were revoked while the session was suspended. */
     /*
-     * The caching window has closed. With @keep_names, the read leases that cover entries in the kernel's cache are kept for reassertion.
+     * The caching window has closed. With @keep_names, the read leases that cover the kernel's entries or dirty pages are kept for
+     * reassertion.
      */
     void (*caching_over)(struct tc_client *c, bool keep_names);
     /* The owner must send its complete lease list for link.want_gen_term and want_gen_n, and then call session_listed(). */
@@ -224,7 +225,7 @@ struct link { // NOLINT(clang-analyzer-optin.performance.Padding): there is one 
     int64_t time_offset; /* leader time - env_now */
     int64_t expiry_offset; /* expiry horizon - env_now, if knows_expiry */
     bool knows_expiry, time_was_reset;
-    bool right_was; /* whether the caching window was open at the last check */
+    bool right_was; /* Read leases may be held, and must be dropped when the caching window closes. */
     uint64_t map_want, map_asked;
     bool map_getting, map_whole;
     struct env_timer map_timer;

@@ -202,7 +202,7 @@ static void session_open_done(struct rpc *r, int status, const void *res)
     if (s->time)
         l->time_offset = (int64_t)s->time - (int64_t)now;
     l->gen_term = l->gen_n = l->want_gen_term = l->want_gen_n = l->held_term = 0;
-    l->listing = false;
+    l->listing = l->right_was = false;
     l->caching_sent = 0;
     resume_save_session(l);
     LOG_INFO("client", "session open", "session=%lu", (unsigned long)l->session);
@@ -296,12 +296,14 @@ static void keepalive_send(struct link *l, bool again)
 
 static void check_right(struct link *l)
 {
-    bool right = session_caching(l);
+    bool right = session_caching(l) || (l->right_was && session_right(l));
 
-    if (l->right_was && !right && !l->listing && l->gen_term) {
+    if (l->right_was && !right) {
         /* Outside caches must not outlive the right. S is asked for again when there is one. */
         LOG_INFO("client", "read leases expired; invalidating caches", "session=%lu", (unsigned long)l->session);
         l->owner->caching_over(l->client, false);
+        if (l->listing)
+            l->owner->list_wanted(l->client);
     }
     l->right_was = right;
 }
@@ -344,10 +346,10 @@ static void generation_enter(struct link *l, const struct keepalive_res *res)
     l->want_gen_n = n;
     l->listing = true;
     l->gen_term = l->gen_n = 0;
-    l->right_was = false;
+    l->right_was = res->takes_s && n == 1 && term != l->held_term && session_right(l);
     session_see_term(l, term);
     if (TC_RULE(GENERATION))
-        l->owner->caching_over(l->client, res->takes_s && n == 1 && term != l->held_term && session_right(l));
+        l->owner->caching_over(l->client, l->right_was);
     l->owner->list_wanted(l->client);
 }
 
@@ -425,7 +427,7 @@ void session_on_keepalive(struct link *l, uint64_t id, int status, const struct 
     else if (res->caching && k->caching && !l->listing && res->gen_term == l->gen_term && res->gen_n == l->gen_n &&
              k->gen_term == l->gen_term && k->gen_n == l->gen_n)
         l->caching_sent = MAX(l->caching_sent, TC_RULE(RIGHT_FROM_SEND) ? k->sent_at : now);
-    l->right_was = session_caching(l);
+    l->right_was = l->right_was || session_caching(l);
     waitq_wake(&l->session_wq);
 }
 
