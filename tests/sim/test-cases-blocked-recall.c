@@ -177,7 +177,7 @@ START_TEST(truncation_overtakes_the_writer)
 {
     begin(1);
     truncate_behind_writer();
-    ck_assert_uint_lt(finish(), 1000);
+    ck_assert_uint_lt(finish(), 300);
     ck_assert_int_eq(t.mappers[FIRST].status, 0);
     ck_assert_uint_eq(final_size(), SHORTER);
 }

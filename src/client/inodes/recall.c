@@ -126,9 +126,8 @@ static void recall_simple(struct tc_client *c, struct recall *rc)
 }
 
 #define TRUNCATE_WAIT_NS (200 * NS_PER_MS)
-#define PURGE_BUSY_NS (100 * NS_PER_MS)    /* Then reads and writes are held back, so that the purge can finish. */
-#define PURGE_BLOCKED_NS (500 * NS_PER_MS) /* A purge that is only slow should rarely be taken for one that is blocked. */
-#define PURGE_BLOCKED_AGAIN_NS (2 * NS_PER_MS) /* Between two truncations, the kernel may write back only one page. */
+#define PURGE_BUSY_NS (100 * NS_PER_MS)  /* Then reads and writes are held back, so that the purge can finish. */
+#define PURGE_BLOCKED_NS (2 * NS_PER_MS) /* Between two truncations, the kernel may write back only one page. */
 #define BLOCKED_REPORT_NS (50 * NS_PER_MS)
 #define BLOCKED_MAX_NS (3 * NS_PER_S) /* A truncation that has gone first may have to wait 2 s for the lease of a dead client. */
 #define USERS_WAIT_NS (10 * NS_PER_S) /* for writers and then for readers; the leader expires the session after 30 s */
@@ -355,7 +354,7 @@ static bool last_purge_waits(struct tc_client *c, struct inode *i)
 
     if (r->purge_pending == 0)
         return false;
-    if (r->truncations == 0 || !purge_is_overdue(c, i, r->blocked_since ? PURGE_BLOCKED_AGAIN_NS : PURGE_BLOCKED_NS))
+    if (r->truncations == 0 || !purge_is_overdue(c, i, PURGE_BLOCKED_NS))
         return true;
     if (!is_blocked(i))
         return false;
