@@ -51,6 +51,14 @@ const struct ns_op *ns_op_find(uint32_t type)
     return type < ARRAY_SIZE(ops) ? ops[type] : NULL;
 }
 
+int ns_writeback_decode(uint32_t type, struct slice body, struct wire_arena *arena, union ns_writeback_req *ret)
+{
+#define SCHEMA_ROW(message, request, ...) [MSG_##message] = &request##_schema,
+    static const struct wire_schema *const schemas[] = {NS_WRITEBACK_OPS(SCHEMA_ROW)};
+
+    return type < ARRAY_SIZE(schemas) && schemas[type] ? wire_decode(body, schemas[type], arena, ret) : -TC_E_BAD_MESSAGE;
+}
+
 bool ns_names_overlap(const struct ns_operands *x, const struct ns_operands *y)
 {
     for (const struct ns_name *a = x->names; a < x->names + x->n_names; a++) {

@@ -14,7 +14,8 @@
  *   traits            enum ns_trait
  *
  * A *write-back operation* is one that a client may complete locally and send later in its write-back log. NS_READS lists the reads that
- * must wait for that log. ops.c provides the columns that are looked up at run time, by message type (ns_op_find()).
+ * must wait for that log. ops.c provides the columns that are looked up at run time, by message type (ns_op_find()),
+ * and the decoder of write-back operations.
  */
 #pragma once
 
@@ -128,6 +129,16 @@ struct ns_op {
 const struct ns_op *ns_op_find(uint32_t type); /* NULL if the message is not a metadata operation */
 bool ns_op_has(uint32_t type, enum ns_trait trait);
 bool ns_names_overlap(const struct ns_operands *x, const struct ns_operands *y);
+
+/* The request of a write-back operation, under the name of its row. */
+#define NS_REQUEST_MEMBER(message, request, name, ...) struct request name;
+union ns_writeback_req {
+    struct req_ctx ctx; /* Every request begins with it. */
+    NS_WRITEBACK_OPS(NS_REQUEST_MEMBER)
+};
+
+/* Fails with BAD_MESSAGE if @type is not a write-back operation. The names in *@ret point into @body. */
+TC_MUST_CHECK int ns_writeback_decode(uint32_t type, struct slice body, struct wire_arena *arena, union ns_writeback_req *ret);
 
 /* Does the request move a directory entry to the trash, with everything below it? */
 static inline bool trash_req_takes(const struct trash_req *m)

@@ -74,15 +74,10 @@ static struct ns_operands record_operands(const struct writeback_record *r)
 {
     struct wire_arena arena = {0};
     struct ns_operands o = {0};
+    union ns_writeback_req req;
 
-#define DECODE(message, request, ...) \
-    if (r->type == MSG_##message) { \
-        struct request m; \
-\
-        if (wire_decode(slice_of(r->body, (size_t)r->len), &request##_schema, &arena, &m) == 0) \
-            o = ns_op_find(r->type)->operands(&m); \
-    }
-    NS_WRITEBACK_OPS(DECODE)
+    if (ns_writeback_decode(r->type, slice_of(r->body, (size_t)r->len), &arena, &req) == 0)
+        o = ns_op_find(r->type)->operands(&req);
     wire_arena_fini(&arena);
     return o;
 }

@@ -322,20 +322,16 @@ void resend_done(struct fsm *f, const struct session *s, const struct stream_op 
 unsigned fsm_resend_recalls(struct fsm *f, const struct stream_req *req, uint64_t ret[RESEND_INOS])
 {
     const struct session *s = session_find(f, req->ctx.session);
+    const struct stream_op *first = req->ops.items;
     struct wire_arena arena = {0};
     struct verdict v = {0};
+    union ns_writeback_req m;
 
     if (!s || s->incarnation == 1 || req->resends < s->incarnation || req->ops.n == 0)
         return 0;
     inode_cache_trim(f);
-#define JUDGE(message, request, ...) \
-    if (req->ops.items[0].type == MSG_##message) { \
-        struct request m; \
-\
-        if (wire_decode(slice_of(req->ops.items[0].body.p, req->ops.items[0].body.n), &request##_schema, &arena, &m) == 0) \
-            v = judge(f, s, MSG_##message, &m); \
-    }
-    NS_WRITEBACK_OPS(JUDGE)
+    if (ns_writeback_decode(first->type, slice_of(first->body.p, first->body.n), &arena, &m) == 0)
+        v = judge(f, s, first->type, &m);
     wire_arena_fini(&arena);
     f->io_error = 0;
     memcpy(ret, v.inos, sizeof(v.inos));

@@ -193,39 +193,42 @@ static int do_end(struct fsm *f, struct session *s, const struct stream_op *op)
     return 0;
 }
 
+static int admit_and_apply(struct fsm *f, const struct session *s, const struct stream_op *op, union ns_writeback_req *m)
+{
+    int r = -TC_E_BAD_MESSAGE;
+
+#define APPLY(message, request, name, ...) \
+    if (op->type == MSG_##message) { \
+        r = admit_##name(f, s, op, &m->name); \
+        return r == 0 ? op_##name(f, &m->name, op) : r; \
+    }
+    NS_WRITEBACK_OPS(APPLY)
+    return r;
+}
+
 /* Returns SKIPPED for an operation of a former owner, which must not cost it those in other trees (PROTOCOL 22.2). */
 static int operate(struct fsm *f, struct session *s, const struct stream_req *req, const struct stream_op *op)
 {
-    struct slice body = slice_of(op->body.p, op->body.n);
+    union ns_writeback_req m;
     int r;
 
-#define OPERATE(message, request, name, ...) \
-    case MSG_##message: { \
-        struct request m; \
-\
-        r = wire_decode(body, &request##_schema, &f->arena, &m); \
-        m.ctx.session = s->id; \
-        if (r == 0 && owner_check(f, s, op->type, &m) < 0) \
-            return SKIPPED; \
-        if (r == 0) \
-            r = resend_check(f, req, op->type, &m, op == req->ops.items); \
-        f->now = f->resent ? f->clock : f->now; /* Other clients have seen the time in between without it. */ \
-        if (r == 0) \
-            r = admit_##name(f, s, op, &m); \
-        if (r == 0) \
-            r = op_##name(f, &m, op); \
-        if (r == 0 && f->resent) \
-            resend_done(f, s, op, &m); \
-        f->resent = 0; \
-        return r; \
-    }
-    switch (op->type) {
-        NS_WRITEBACK_OPS(OPERATE)
-    case STREAM_OP_END:
+    if (op->type == STREAM_OP_END)
         return do_end(f, s, op);
-    default:
-        return -TC_E_BAD_MESSAGE;
-    }
+    r = ns_writeback_decode(op->type, slice_of(op->body.p, op->body.n), &f->arena, &m);
+    if (r < 0)
+        return r;
+    m.ctx.session = s->id;
+    if (owner_check(f, s, op->type, &m) < 0)
+        return SKIPPED;
+    r = resend_check(f, req, op->type, &m, op == req->ops.items);
+    if (f->resent) /* Other clients have seen the time in between without it. */
+        f->now = f->clock;
+    if (r == 0)
+        r = admit_and_apply(f, s, op, &m);
+    if (r == 0 && f->resent)
+        resend_done(f, s, op, &m);
+    f->resent = 0;
+    return r;
 }
 
 /* ---- the batch ---- */
