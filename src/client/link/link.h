@@ -117,7 +117,10 @@ void rpc_send(struct link *l, uint16_t type, unsigned flags, const struct wire_s
 #define RPC_BY(l, type, flags, req_type, req, res_type, done, arg) \
     rpc_send(l, type, flags, &req_type##_schema, req, sizeof(struct req_type), &res_type##_schema, done, arg)
 
-/* Operation @op of the write-back log is lost. The requests that follow it and could delete something will be refused (PROTOCOL 11.4). */
+/*
+ * Operation @op of the write-back log is lost. The requests that follow it will fail if they could delete something, or if they change
+ * anything and the session has ended (PROTOCOL 11.4).
+ */
 void rpc_operation_lost(struct link *l, uint64_t op);
 
 /* For tc_client_stats(). */
@@ -175,7 +178,6 @@ struct link { // NOLINT(clang-analyzer-optin.performance.Padding): there is one 
     uint64_t caching_sent;            /* when the last answered keepalive that extended the caching window was sent */
     uint64_t own_changes;             /* counts the changes of inodes that the leader has confirmed */
     uint64_t forgotten_change;        /* the last of those whose inode has been evicted (PROTOCOL 2.5) */
-    uint64_t lost_from;               /* at the end of a session, the first lost operation of its write-back log, or 0 */
     bool tight;                       /* The leader reports that the storage nodes are nearly full. */
     uint64_t tight_term, tight_until; /* that leader's term, and until when a new leader may not have heard from the nodes */
     bool trash;                       /* The trash is enabled. */

@@ -489,13 +489,28 @@ static bool is_truncation(const struct rpc *r)
     return r->type == MSG_SETATTR && (((const struct setattr_req *)r->req)->mask & SET_SIZE);
 }
 
+/* It means nothing in another session. */
+static bool is_about_leases(const struct rpc *r)
+{
+    return r->type == MSG_COMMIT || r->type == MSG_LEASE_GET_X || r->type == MSG_SESSION_CLOSE || r->type == MSG_LOCK ||
+           r->type == MSG_LOCK_END;
+}
+
+/* Whether @r must fail if it follows a lost operation. In a new session, any change would meet other names than its caller saw. */
+static bool fails_behind_loss(const struct rpc *r)
+{
+    if (!r->link->session)
+        return r->mutation && !is_about_leases(r);
+    return ns_op_has(r->type, NS_DELETES) || is_truncation(r);
+}
+
 void rpc_operation_lost(struct link *l, uint64_t op)
 {
     struct rpc *const lists[] = {l->inflight, l->rpc_queue};
 
     for (unsigned k = 0; k < ARRAY_SIZE(lists); k++) {
         for (struct rpc *r = lists[k]; r; r = r->next)
-            r->behind_lost = r->behind_lost || (r->after >= op && (ns_op_has(r->type, NS_DELETES) || is_truncation(r)));
+            r->behind_lost = r->behind_lost || (r->after >= op && fails_behind_loss(r));
     }
 }
 
@@ -761,24 +776,10 @@ static void fate_done(struct rpc *f, int status, const void *res)
     rpc_go(r);
 }
 
-/* It means nothing in another session. */
-static bool is_about_leases(const struct rpc *r)
-{
-    return r->type == MSG_COMMIT || r->type == MSG_LEASE_GET_X || r->type == MSG_SESSION_CLOSE || r->type == MSG_LOCK ||
-           r->type == MSG_LOCK_END;
-}
-
-/* The same of those that have no seq. A batch would be counted in the next session's stream. */
+/* Like is_about_leases(), for requests that have no seq. A batch would be counted in the next session's stream. */
 static bool ends_with_its_session(const struct rpc *r)
 {
     return r->type == MSG_LEASE_RELEASE || r->type == MSG_RECALL_ACK || r->type == MSG_LEASE_LIST || r->type == MSG_STREAM;
-}
-
-/* The stream that @r was to follow is over. A change behind one that is lost would meet other names than its caller saw (11.4). */
-static void stream_over(struct rpc *r)
-{
-    r->behind_lost = r->behind_lost || (r->mutation && !is_about_leases(r) && r->link->lost_from && r->after >= r->link->lost_from);
-    r->after = 0;
 }
 
 void rpc_session_expired(struct link *l, uint64_t old_session)
@@ -801,7 +802,7 @@ void rpc_session_expired(struct link *l, uint64_t old_session)
     memset(l->seq_done, 0, sizeof(l->seq_done));
     DL_FOREACH_SAFE(l->rpc_queue, r, tmp)
     {
-        stream_over(r);
+        r->after = 0;
         if (!r->behind_lost && !ends_with_its_session(r) && !changes_file(r) && r->type != MSG_LEASE_GET_X)
             continue;
         DL_DELETE(l->rpc_queue, r);
@@ -814,7 +815,7 @@ void rpc_session_expired(struct link *l, uint64_t old_session)
     DL_FOREACH_SAFE(lost, r, tmp)
     {
         DL_DELETE(lost, r);
-        stream_over(r);
+        r->after = 0;
         if (is_about_leases(r)) {
             r->done(r, -TC_E_FENCED, NULL); /* meant the old session's leases alone */
             rpc_free(r);

@@ -264,7 +264,6 @@ void session_ended(struct link *l)
     memset(l->ka, 0, sizeof(l->ka)); /* late answers would be taken for the next session's */
     l->ka_outstanding = false;
     l->leader_term = l->term_seen = 0; /* a restored group may begin anew; late answers bear old ids */
-    l->lost_from = 0;
     l->owner->session_ended(l->client);
     rpc_session_expired(l, old);
     if (l->owner->leaving(l->client))

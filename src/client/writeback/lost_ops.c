@@ -159,7 +159,6 @@ static void loss_announce(struct tc_client *c, const struct writeback_record *fi
             "error=%s lost=%u first=%s ino=%lu dir=%lu", tc_error_name(status), n, msg_name(first->type), (unsigned long)first->ino,
             (unsigned long)first->touched[0]);
     rpc_operation_lost(&c->link, first->number);
-    c->link.lost_from = c->link.lost_from ? c->link.lost_from : first->number;
     s->lost_to = s->log->next;
     s->breaks++;
     loss_set(c, &s->lost, 0);
