@@ -259,6 +259,43 @@ START_TEST(bypass_blocks)
 }
 END_TEST
 
+static struct lease_op *visited;
+
+static void visit_once(struct lease_op *op)
+{
+    ck_assert_ptr_null(visited);
+    visited = op;
+}
+
+/* A resent batch finds the operation that it has held back. Those that wait behind that one, or work on other inodes, cost nothing. */
+START_TEST(visit_is_bounded)
+{
+    static struct lease_op crowd[2000];
+    struct lease_op held, batch;
+    uint64_t before;
+
+    op_on(&held, b.id, 11, LEASE_MODE_CHANGE);
+    ENTER(held);
+    for (unsigned k = 0; k < ARRAY_SIZE(crowd); k++) {
+        op_on(&crowd[k], b.id, k % 2 ? 11 : 100 + k, LEASE_MODE_CHANGE);
+        lease_op_enqueue(l, &crowd[k]);
+        if (lease_op_admissible(&crowd[k]))
+            lease_op_begin(&crowd[k]);
+    }
+    op_on(&batch, a.id, 10, LEASE_MODE_EXCLUSIVE);
+    lease_op_add(&batch, 11, LEASE_MODE_EXCLUSIVE);
+    lease_op_bypass(l, &batch);
+    before = work_done();
+    lease_op_visit_begun(&batch, visit_once);
+    ck_assert_ptr_eq(TAKE(visited), &held);
+    ck_assert_uint_le(work_done() - before, 3);
+    lease_op_finish(l, &batch);
+    lease_op_finish(l, &held);
+    for (unsigned k = 0; k < ARRAY_SIZE(crowd); k++)
+        lease_op_finish(l, &crowd[k]);
+}
+END_TEST
+
 /* Two operations on the same two inodes, named in opposite order, never wait for each other. */
 START_TEST(queue_no_deadlock)
 {
@@ -582,6 +619,7 @@ int main(void)
     tcase_add_test(c, asks_are_shared);
     tcase_add_test(c, queue_order);
     tcase_add_test(c, bypass_blocks);
+    tcase_add_test(c, visit_is_bounded);
     tcase_add_test(c, queue_no_deadlock);
     tcase_add_test(c, lists);
     tcase_add_test(c, list_with_s_refused);

@@ -168,6 +168,7 @@ enum fsm_known fsm_fate(struct fsm *f, uint64_t session, uint64_t seq, struct fs
 
 /* The same for batch @n of a session's stream (PROTOCOL 11.2). BEYOND: one before it is missing. */
 enum fsm_known fsm_stream_known(struct fsm *f, uint64_t session, uint64_t n, struct fsm_result *ret);
+uint64_t fsm_stream_next(const struct fsm *f, uint64_t session); /* The number of the only batch that is FSM_NEW, or 0. */
 /* Operation @after of the session's stream: 0 if it was applied (0 is none), AGAIN if it is still to come, FENCED if it never will be. */
 int fsm_stream_after(const struct fsm *f, uint64_t session, uint64_t after);
 

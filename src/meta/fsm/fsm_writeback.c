@@ -440,6 +440,13 @@ enum fsm_known fsm_stream_known(struct fsm *f, uint64_t session, uint64_t n, str
     return n == s->stream.n + 1 || !TC_RULE(STREAM_ONCE) ? FSM_NEW : FSM_BEYOND;
 }
 
+uint64_t fsm_stream_next(const struct fsm *f, uint64_t session)
+{
+    const struct session *s = session_find(f, session);
+
+    return s ? s->stream.n + 1 : 0;
+}
+
 int fsm_stream_after(const struct fsm *f, uint64_t session, uint64_t after)
 {
     const struct session *s = session_find(f, session);

@@ -153,6 +153,19 @@ bool lease_op_clashes(const struct lease_op *op, bool (*clash)(const struct leas
     return false;
 }
 
+/* Nothing behind a QUEUED operation can have begun, so the cost does not depend on how many are waiting. */
+void lease_op_visit_begun(const struct lease_op *op, void (*visit)(struct lease_op *other))
+{
+    ASSERT(op->state != LEASE_OP_IDLE);
+    for (unsigned i = 0; i < op->n; i++) {
+        for (const struct lease_slot *q = op->slots[i].inode->queue; q && q->op->state != LEASE_OP_QUEUED; q = q->next) {
+            work_count(WORK_ITEMS, 1);
+            if (q->op != op)
+                visit(q->op);
+        }
+    }
+}
+
 bool lease_op_blocked(const struct lease_op *op)
 {
     ASSERT(op->state == LEASE_OP_RECALLING);

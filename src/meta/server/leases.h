@@ -227,6 +227,8 @@ void lease_op_enqueue(struct leases *l, struct lease_op *op);
 bool lease_op_admissible(const struct lease_op *op);
 /* Is an operation PROPOSED ahead of it of which @clash says that it must have been applied before? */
 bool lease_op_clashes(const struct lease_op *op, bool (*clash)(const struct lease_op *ahead, const struct lease_op *op));
+/* Calls @visit for the other operations in the queues of @op that are RECALLING or PROPOSED, once for each queue that they share. */
+void lease_op_visit_begun(const struct lease_op *op, void (*visit)(struct lease_op *other));
 /* QUEUED -> RECALLING. */
 void lease_op_begin(struct lease_op *op);
 /* What went past the queue (lease_op_bypass) since it left it may take what this one needs: it waits in RECALLING, and

@@ -150,11 +150,7 @@ void mutation_applied(struct meta_server *s, struct meta_op *op, const struct fs
     if (res->type == MSG_STREAM)
         stream_applied(s);
     if (!op && res->seq) {
-        struct {
-            uint64_t session, seq;
-        } key = {res->session, res->seq};
-
-        HASH_FIND(hh, s->lead->by_seq, &key, OP_KEY_SIZE, op);
+        op = op_find(s, res->session, res->seq);
         if (!op || op->proposed || op->answered)
             return;
         mutation_answer(s, op, res);

@@ -581,6 +581,7 @@ void op_propose(struct meta_op *op);
 void op_reply(struct meta_op *op, int status, struct slice body);
 void op_ready(struct meta_op *op); /* from the ready list */
 void op_join(struct meta_op *op, const struct request *q);
+struct meta_op *op_find(struct meta_server *s, uint64_t session, uint64_t seq); /* by its key in lead->by_seq; NULL if there is none */
 /* The operation of a request that is applied once by (@session, @seq). NULL: it has joined the one under way, or was refused. */
 struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t session, uint64_t seq);
 void mutation_receive(struct meta_server *s, const struct request *q);

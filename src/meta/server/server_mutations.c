@@ -296,7 +296,7 @@ static void op_withdraw(struct meta_op *op)
     op_give_up(op);
 }
 
-struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t session, uint64_t seq)
+struct meta_op *op_find(struct meta_server *s, uint64_t session, uint64_t seq)
 {
     struct {
         uint64_t session, seq;
@@ -305,6 +305,13 @@ struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t
 
     // NOLINTNEXTLINE(clang-analyzer-core.UndefinedBinaryOperatorResult): it does not follow uthash
     HASH_FIND(hh, s->lead->by_seq, &key, OP_KEY_SIZE, op);
+    return op;
+}
+
+struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t session, uint64_t seq)
+{
+    struct meta_op *op = op_find(s, session, seq);
+
     if (op && q->type == MSG_COMMIT && op->type != MSG_COMMIT && !op->proposed) {
         op_withdraw(op); /* the next process has the seq decided (docs/internals/FUSE.md 7.3), and @op may wait for that very process */
     } else if (op) {

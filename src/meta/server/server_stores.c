@@ -139,13 +139,7 @@ static bool place_taken(struct meta_server *s, const struct store_register_req *
 
 static struct meta_op *register_op(struct meta_server *s, uint64_t store)
 {
-    struct {
-        uint64_t session, seq;
-    } key = {UINT64_MAX, store};
-    struct meta_op *op;
-
-    HASH_FIND(hh, s->lead->by_seq, &key, sizeof(key), op);
-    return op;
+    return op_find(s, UINT64_MAX, store);
 }
 
 bool store_registering(struct meta_server *s, uint64_t id)

@@ -39,15 +39,13 @@ static bool is_held_by_another(const struct meta_op *op, uint64_t ino, struct fs
 /* Whether another session holds the write lease on @ino, and its own log is waiting here, so that the two could wait for each other. */
 static bool holder_is_resending(const struct meta_op *op, uint64_t ino)
 {
+    const struct meta_op *batch;
     struct fsm_lease lease;
 
     if (!is_held_by_another(op, ino, &lease) || lease.dead)
         return false;
-    for (const struct meta_op *other = op->s->lead->ops; other; other = other->next) {
-        if (other->batch_flags && other->session == lease.session && other->lease.waits)
-            return true;
-    }
-    return false;
+    batch = op_find(op->s, lease.session | STREAM_KEY, fsm_stream_next(op->s->fsm, lease.session));
+    return batch && batch->batch_flags && batch->lease.waits;
 }
 
 void resend_ready(struct meta_op *op)
@@ -76,15 +74,13 @@ void resend_ready(struct meta_op *op)
         op_propose(op);
 }
 
-static bool ops_overlap(const struct meta_op *a, const struct meta_op *b)
+/* The names of a request that was held back may now refer to other inodes, so it must resolve them and recall their leases again. */
+static void recall_again(struct lease_op *held)
 {
-    for (unsigned i = 0; i < a->n_inos; i++) {
-        for (unsigned k = 0; k < b->n_inos; k++) {
-            if (a->inos[i] == b->inos[k])
-                return true;
-        }
-    }
-    return false;
+    struct meta_op *op = container_of(held, struct meta_op, lease);
+
+    if (op->kind == OP_MUTATION && !op->proposed)
+        op->told = false;
 }
 
 void resend_applied(const struct meta_op *op)
@@ -93,10 +89,7 @@ void resend_applied(const struct meta_op *op)
 
     if (x) /* Its other leases are returned at the end of the log. */
         lease_progress(&x->lease, env_now(op->s->env));
-    for (struct meta_op *other = op->s->lead->ops; other; other = other->next) {
-        if (other->kind == OP_MUTATION && !other->proposed && ops_overlap(other, op))
-            other->told = false; /* Its names may now refer to other inodes. */
-    }
+    lease_op_visit_begun(&op->lease, recall_again);
 }
 
 static const char *operation_name(uint32_t type)
