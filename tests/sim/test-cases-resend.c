@@ -380,6 +380,54 @@ static void chmod_by_number(struct actor *a)
     ck_assert_int_eq(a_chmod(a, s->n, 0600), 0);
 }
 
+static void note_number(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(a_lookup(a, s->ino, "n"), 0);
+    s->n = a->ino;
+}
+
+static void chmod_fails_once(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert(actor_ready(a));
+    s->status = a_chmod(a, s->n, 0600);
+    ck_assert(s->status == 0 || a_chmod(a, s->n, 0600) == 0);
+    s->ended = true;
+}
+
+/* As with fchmod, no lookup tells the client in which directory the file is. */
+START_TEST(loss_is_reported_without_a_lookup) /* Promise: disconnected-metadata */
+{
+    /* The write leases are released between the two scripts. */
+    static const char *const origins[][2] = {
+        {"", "save n n"}, {"", "mkdir n"}, {"", "save s/n n; ln s/n n; rm s/n"}, {"save n n", ""}, {"save s/n n", "ls s; mv s/n n"}};
+
+    for (unsigned k = 0; k < ARRAY_SIZE(origins) * 2; k++) {
+        struct scene s = {0};
+
+        begin(&s, NONE);
+        ck_assert_int_eq(script_run(&s, HOLDER, origins[k / 2][0]), 0);
+        scene_run(&s, 2000);
+        ck_assert_int_eq(script_run(&s, HOLDER, origins[k / 2][1]), 0);
+        actor_new(&s.c->clients[HOLDER], note_number, &s);
+        scene_run(&s, 100);
+        cut_off(&s, "mkdir lock");
+        ck_assert_int_eq(script_run(&s, OTHER, "mkdir lock"), 0);
+        reconnect(&s);
+        if (k % 2)
+            take_over(&s);
+        s.ended = false;
+        actor_new(&s.c->clients[HOLDER], chmod_fails_once, &s);
+        ck_assert(scene_wait(&s, &s.ended, 10000));
+        ck_assert_msg(s.status == -TC_E_IO, "origin %u, takeover %u: %d", k / 2, k % 2, s.status);
+        cluster_free(s.c);
+    }
+}
+END_TEST
+
 /* The other client still refers to the file after it has been moved into a directory whose delegation was not revoked. */
 START_TEST(moved_file_can_still_be_contradicted)
 {
@@ -542,7 +590,7 @@ int main(void)
                                   waiting_deletion_fails, evicted_client_resends_nothing, next_session_reports_the_loss, busy_directory,
                                   contradiction_follows_a_move, published_file_has_its_data, resending_needs_no_storage_node,
                                   moved_file_can_still_be_contradicted, waiting_overwrite_fails, secret_is_lost_with_its_protection,
-                                  fsync_waits_for_earlier_operations};
+                                  fsync_waits_for_earlier_operations, loss_is_reported_without_a_lookup};
 
     return cases_run("resend", tests, ARRAY_SIZE(tests));
 }

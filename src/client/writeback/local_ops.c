@@ -117,6 +117,7 @@ static bool is_kept(const struct local_op *h, const struct inode *i)
 static bool plan_apply(struct local_op *h)
 {
     struct entry_res *res = &h->res;
+    const struct inode *named_in = NULL;
     bool adds = false, names = false;
 
     for (const struct ns_change *k = h->plan.changes; k < h->plan.changes + h->plan.n; k++) {
@@ -126,6 +127,8 @@ static bool plan_apply(struct local_op *h)
         ns_apply(&h->plan, k, h->attrs);
         adds = adds || k->kind == NS_ENTRY_ADD;
         names = names || k->kind == NS_ENTRY_MOVE || (k->kind == NS_ENTRY_ADD && i);
+        if (k->kind == NS_ENTRY_ADD || k->kind == NS_ENTRY_MOVE)
+            named_in = d;
         if (moves || k->kind == NS_ENTRY_REMOVE)
             exclusive_unlinked(i, moves ? other : d);
         if (moves || (k->kind == NS_ENTRY_ADD && i))
@@ -134,6 +137,8 @@ static bool plan_apply(struct local_op *h)
     res->has_dir = reply_attr(h, NS_DIR, &res->dir);
     res->has_dir2 = reply_attr(h, NS_DIR2, &res->dir2);
     res->has_attr = reply_attr(h, NS_INODE, &res->attr);
+    if (named_in) /* It reports the losses of the inode, even after the delegation has ended. */
+        res->attr.parent = S_ISDIR(res->attr.mode) || res->attr.nlink == 1 ? named_in->ino : 0;
     if (names && h->c->link.level >= LEVEL_BOUNDED) /* as dentry_add() will */
         res->attr.named = h->plan.now;
     res->has_replaced = reply_attr(h, NS_REPLACED, &res->replaced);
@@ -165,7 +170,7 @@ static int local_make(struct local_op *h, struct make_req *req)
         return ASK_LEADER;
     h->ino = h->copies[NS_INODE].ino = h->touched[h->n_touched++] = ino_made_in(h->ino, d->ino);
     h->attrs[NS_INODE] = &h->copies[NS_INODE];
-    h->res.attr = (struct attr){.data_state = DATA_CLEAN, .parent = S_ISDIR(req->mode) ? d->ino : 0};
+    h->res.attr = (struct attr){.data_state = DATA_CLEAN};
     if (S_ISREG(req->mode) || S_ISDIR(req->mode)) { /* The grant ID is the highest possible until the create is applied. */
         req->want = LEASE_X;
         req->reach = d->credit_reach;
@@ -487,11 +492,38 @@ static bool was_lost(struct tc_call *call, struct inode *d)
     return true;
 }
 
+static void directory_learned(struct rpc *r, int status, const void *res)
+{
+    struct tc_call *call = r->arg;
+
+    call->busy = false;
+    if (status == 0 && take_entry(r->c, r, res, false) != call->ino)
+        status = -TC_E_BAD_MESSAGE;
+    if (status != 0 || call->answered)
+        call_finish(call, status);
+    else
+        call_wake(call);
+}
+
+/* After a takeover, nothing may be known about an open file. Its directory matters only while a loss has yet to be reported. */
+static bool directory_is_awaited(struct tc_call *call)
+{
+    struct tc_client *c = call->c;
+    struct getattr_req req = {.ino = call->ino->ino};
+
+    if (call->ino->attr_known || !c->writeback || c->writeback->n_lost_dirs == 0)
+        return false;
+    call->busy = true;
+    RPC(c, MSG_GETATTR, RPC_READ, getattr_req, &req, entry_res, directory_learned, call);
+    return true;
+}
+
 bool loss_refuses(struct tc_call *call)
 {
     struct inode *i = call->ino;
 
-    return writeback_in_doubt(call) || was_lost(call, i) || was_lost(call, inode_find(call->c, directory_of(call->c, i)));
+    return writeback_in_doubt(call) || was_lost(call, i) || directory_is_awaited(call) ||
+           was_lost(call, inode_find(call->c, directory_of(call->c, i)));
 }
 
 bool attr_change_waits(struct tc_call *call)

@@ -65,6 +65,7 @@ struct writeback { // NOLINT(clang-analyzer-optin.performance.Padding): there is
     uint64_t losses; /* operations that were acknowledged but not applied */
     uint64_t breaks; /* how often that has happened, other than in a tree that this client no longer owns */
     struct pending_loss lost; /* The next fsync reports this. */
+    unsigned n_lost_dirs;     /* directories that have yet to report a loss */
     uint32_t resend_incarnation; /* in which the leader last handed an operation back for resending */
     uint64_t reacquire_until;    /* Until then, such operations wait for the write leases of their files. */
     uint64_t doubt_to; /* The operations below this number may rely on a lease that was revoked. */

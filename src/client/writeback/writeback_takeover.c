@@ -195,9 +195,16 @@ void delegation_learn(struct tc_client *c, const struct grant *g)
 
 /* ---- unreported losses ---- */
 
+static void loss_mark(struct writeback *s, struct pending_loss *loss, bool unreported)
+{
+    if (loss->unreported != unreported && loss != &s->lost)
+        s->n_lost_dirs = unreported ? s->n_lost_dirs + 1 : s->n_lost_dirs - 1;
+    loss->unreported = unreported;
+}
+
 void loss_set(struct tc_client *c, struct pending_loss *loss, uint64_t dir)
 {
-    loss->unreported = true;
+    loss_mark(c->writeback, loss, true);
     if (!loss->kept)
         loss->kept = kept_new(c, sizeof(dir), RECORD_LOSS, &dir);
 }
@@ -208,7 +215,8 @@ bool loss_take(struct tc_client *c, struct pending_loss *loss)
 
     if (loss->kept && c->link.keep)
         takeover_mem_drop(c->link.keep, loss->kept);
-    *loss = (struct pending_loss){0};
+    loss->kept = NULL;
+    loss_mark(c->writeback, loss, false);
     return unreported;
 }
 
@@ -221,7 +229,8 @@ static void losses_restore(struct tc_client *c)
         struct pending_loss *loss = dir ? &inode_get(c, dir)->lost : &c->writeback->lost;
 
         (void)loss_take(c, loss);
-        *loss = (struct pending_loss){.unreported = true, .kept = *r};
+        loss->kept = *r;
+        loss_mark(c->writeback, loss, true);
     }
     free(list);
 }
