@@ -247,6 +247,7 @@ static const struct story {
     {"put n n; chmod n 600; utimes n; mv n m; mkdir t; put t/u u; mv t v", "", "a=a b=b c=c m@=n:600 s/ v/", NULL},
     {"mv a s/a; mv b c; mkdir l; rmdir l", "ls s", "c=b s/", NULL},
     {"chmod a 600; mv b x", "put n n; mv c z; sync", "a=a:600 n=n s/ x=b z=c", NULL},
+    {"utimes a; put a n; put b m; utimes b", "", "a=n b@=m c=c s/", NULL},
     /* The other client has held the lock too, although nothing is left of that. */
     {"mkdir lock; chmod a 600", "mkdir lock; rmdir lock", "a=a:600 b=b c=c s/", "create of /d/lock"},
     {"excl lock; mv a x", "excl lock; rm lock", "b=b c=c s/ x=a", "create of /d/lock"},

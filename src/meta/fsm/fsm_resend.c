@@ -167,6 +167,11 @@ bool revoked_from(const struct fsm *f, const struct inode *in, const struct sess
     return is_marked(in, s, f->resent);
 }
 
+bool revoked_and_reacquired(const struct fsm *f, const struct inode *in, const struct session *s)
+{
+    return revoked_from(f, in, s) && lease_own(f, in, s->id) && f->change_base + in->lease.gcount > in->revoked_grant;
+}
+
 static void weigh(struct verdict *v, const struct inode *in)
 {
     unsigned k = 0;

@@ -34,6 +34,7 @@ void revoked_note_inode(struct fsm *f, struct inode *in, uint64_t by);
 void revoked_note_name(struct fsm *f, struct inode *dir, struct wire_str name, struct inode *in);
 /* Whether @s had a lease on @in that was revoked after it acknowledged the operation that is being resent. */
 bool revoked_from(const struct fsm *f, const struct inode *in, const struct session *s);
+bool revoked_and_reacquired(const struct fsm *f, const struct inode *in, const struct session *s); /* The same, if @s has a newer one. */
 
 /*
  * Checks the request @req of the type @type in @batch. Returns 0 if it relies on no revoked lease, and LEASE_LOST if it is lost. Otherwise

@@ -179,6 +179,8 @@ static int admit_setattr(struct fsm *f, const struct session *s, const struct st
 
     if (in && S_ISREG(in->mode) && in->mtime > op->time && !in->utimes_epoch) /* A later write of the sender has been recovered. */
         m->mask &= ~(uint32_t)(SET_MTIME | SET_MTIME_NOW);
+    if (in && revoked_and_reacquired(f, in, s)) /* It counts the writes of the old lease. Those of the new one decide the mtime. */
+        m->vseq = 0;
     return m->mask & SET_SIZE ? -TC_E_INVAL : may_set(f, s, m->ino); /* A truncate may have to wait for other clients. */
 }
 
