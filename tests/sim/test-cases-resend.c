@@ -333,13 +333,16 @@ END_TEST
 /* The file's create is pending, or its write lease is revoked. A consumer reads it as soon as it has its final name. */
 START_TEST(published_file_has_its_data)
 {
-    for (unsigned k = 0; k < 4; k++) {
+    /* In the last one, the commit that verifies the lease of the second file has to follow the log. */
+    static const char *const scripts[] = {"put s/t n; mv s/t s/n", "put a n; mv a s/n", "put a n; mv a s/n; chmod b 600"};
+
+    for (unsigned k = 0; k < ARRAY_SIZE(scripts) * 2; k++) {
         struct scene s = {0};
 
         begin(&s, NONE);
-        cut_off(&s, k % 2 ? "put s/t n; mv s/t s/n" : "put a n; mv a s/n");
+        cut_off(&s, scripts[k / 2]);
         ck_assert_int_eq(script_run(&s, OTHER, "ls; ls s"), 0);
-        if (k / 2)
+        if (k % 2)
             take_over(&s);
         script_start(&s, OTHER, "await s/n");
         reconnect(&s);

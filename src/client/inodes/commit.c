@@ -7,6 +7,7 @@
  * An inode is pinned from commit_queued until its part is answered, and has at most one commit under way.
  */
 #include "client/inodes/inodes.h"
+#include "client/writeback/writeback.h"
 #include "common/base/test_rules.h"
 
 void lease_commit(struct tc_client *c, struct inode *i)
@@ -232,11 +233,15 @@ static void commit_send(struct env_task *t)
     while (c->commits.queue) {
         struct commit_batch *b = tc_malloc(sizeof(*b));
         struct commit_req req = {.items = {b->items, 0}};
+        unsigned order = 0;
 
         b->n = 0;
         while (c->commits.queue && b->n < COMMIT_ITEMS_MAX) {
             struct inode *i = c->commits.queue;
 
+            order |= writeback_commit_order(c, i);
+            if (order == (COMMIT_BEFORE_LOG | COMMIT_AFTER_LOG)) /* One request for both would wait for the log, and the log for it. */
+                break;
             c->commits.queue = i->commit_next_q;
             if (!c->commits.queue)
                 c->commits.tail = &c->commits.queue;

@@ -60,6 +60,9 @@ uint64_t writeback_losses(const struct tc_client *c); /* counts the operations t
 bool writeback_lookup_overtakes(struct tc_client *c, const struct lookup_req *req);
 /* Implements link_owner.after. If @req must follow a pending operation, this normally also ends the batching delay. */
 uint64_t writeback_after(struct tc_client *c, uint16_t type, const void *req);
+/* Whether a commit of @i must precede its pending operations (PROTOCOL 11.9) or follow them. It returns 0 if there are none. */
+enum { COMMIT_BEFORE_LOG = 1, COMMIT_AFTER_LOG = 2 };
+unsigned writeback_commit_order(const struct tc_client *c, const struct inode *i);
 /* Returns a cached change number for comparison with one from the leader: 0 if it is local and its operation is settled, else @change. */
 uint64_t writeback_comparable_change(const struct tc_client *c, uint64_t change);
 void writeback_hurry(struct tc_client *c); /* Sends all pending operations without the batching delay. */

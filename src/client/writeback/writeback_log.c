@@ -613,6 +613,13 @@ static uint64_t op_of(struct tc_client *c, uint64_t ino)
     return i ? i->op : 0;
 }
 
+unsigned writeback_commit_order(const struct tc_client *c, const struct inode *i)
+{
+    if (!writeback_pending(c, i))
+        return 0;
+    return lease_is_recovering(i) ? COMMIT_BEFORE_LOG : COMMIT_AFTER_LOG;
+}
+
 /* The requests that verify or reacquire a lease overtake the log, which may be waiting for them. */
 static uint64_t op_of_items(struct tc_client *c, const struct commit_req *req)
 {
