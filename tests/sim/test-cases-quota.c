@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "client/inodes/inodes.h"
 #include "meta/quota/quota.h"
 #include "meta/server/server.h"
 #include "sim/scene.h"
@@ -327,6 +328,76 @@ START_TEST(deleted_while_cut_off)
 }
 END_TEST
 
+static void overwrite_and_close(struct actor *a)
+{
+    struct play *p = a->arg;
+    struct tc_file *file;
+
+    ck_assert_int_eq(a_lookup(a, p->dir, "closed"), 0);
+    ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &file), 0);
+    ck_assert_int_eq(a_write(a, file, "y", 1, 0, false), 0);
+    ck_assert_int_eq(a_fsync(a, file), 0);
+    a_release(a, file, a->cl->kills);
+    p->s.replaced = true;
+}
+
+/* It creates its file before the cut, so that the other client is asked for nothing but its write lease afterwards. */
+static void delete_cut_and_write(struct actor *a)
+{
+    struct play *p = a->arg;
+    struct tc_file *file;
+
+    ck_assert_int_eq(a_make(a, p->dir, "new", S_IFREG | 0644, true), 0);
+    ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &file), 0);
+    ck_assert_int_eq(a_unlink(a, p->dir, "closed", false), 0);
+    scene_cut(&p->s, 0, true, true, true);
+    p->s.status = a_write(a, file, "x", 1, 0, false);
+    p->s.ended = true;
+}
+
+static bool has_revoked(struct cluster *c)
+{
+    struct fsm_session session;
+
+    return fsm_session(meta_server_fsm(cluster_leader(c)->server), c->clients[0].tc->link.session, &session) && session.incarnation > 1;
+}
+
+static bool returns;
+static uint64_t delay_ms;
+
+static bool delete_before_revocation(struct scene *s, const uint64_t off[RULE_LAYERS])
+{
+    static struct play p = {.s.ttl_ms = 10000, .size = LIMIT};
+
+    s->c = scene_start(&p.s, 2, off);
+    ck_assert(s->c);
+    actor_new(&s->c->clients[0], set_up, &p);
+    ck_assert(scene_wait(&p.s, &p.s.written, 5000));
+    set_quota(&p);
+    actor_new(&s->c->clients[0], fill_and_close, &p);
+    ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
+    scene_run(&p.s, 3000); /* The idle lease ends, which commits the size. */
+    actor_new(&s->c->clients[0], overwrite_and_close, &p);
+    ck_assert(scene_wait(&p.s, &p.s.replaced, 5000));
+    scene_run(&p.s, delay_ms);
+    p.s.ended = false;
+    actor_new(&s->c->clients[1], delete_cut_and_write, &p);
+    ck_assert(cluster_run(s->c, sim_now(s->c->s) + (10 * NS_PER_S), has_revoked));
+    scene_cut(&p.s, 0, true, true, !returns);
+    ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
+    return p.s.status != 0;
+}
+
+/* A revoked write lease does not show that a deleted file is open, whether its holder stays away or returns between two retries. */
+START_TEST(deleted_and_revoked)
+{
+    ck_assert_int_eq(case_outcome(delete_before_revocation, NULL), 0);
+    returns = true;
+    for (delay_ms = 0; delay_ms < 160; delay_ms += 40)
+        ck_assert_msg(case_outcome(delete_before_revocation, NULL) == 0, "after %lu ms", delay_ms);
+}
+END_TEST
+
 /* The first write has to wait for the other file's reservation, and the second for the news that it is closed. */
 static void grow_twice(struct actor *a)
 {
@@ -387,7 +458,8 @@ END_TEST
 
 int main(void)
 {
-    const TTest *const tests[] = {to_the_last_byte, deleted_and_open, deleted_while_cut_off, refused_twice, through_deaths};
+    const TTest *const tests[] = {to_the_last_byte, deleted_and_open, deleted_while_cut_off, deleted_and_revoked, refused_twice,
+                                  through_deaths};
 
     return cases_run("quota", tests, ARRAY_SIZE(tests));
 }

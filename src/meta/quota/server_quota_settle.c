@@ -66,9 +66,11 @@ static enum openness openness(struct meta_server *s, uint64_t ino)
     if (fsm_lease(s->fsm, ino, &f))
         return f.dead ? UNKNOWN : OPEN;
     for (const struct lease_ref *r = lease_refs_of(s->lead->leases, ino); r; r = r->next) {
-        if (r->session->asserted)
+        const struct meta_session *x = container_of(r->session, struct meta_session, lease);
+
+        if (x->lease.asserted && env_now(s->env) - x->heard_at <= session_right_ns(s))
             return OPEN;
-        is = UNKNOWN; /* the client has not answered; it lists what it holds, or its session ends */
+        is = UNKNOWN; /* The client is silent or has not answered. It will list what it holds, or lose the file (PROTOCOL 2.7). */
     }
     return is;
 }
@@ -388,8 +390,9 @@ void quota_round_ready(struct meta_op *op)
 
     if (op->sweep)
         return;
+    if (!release(s, r->dir)) /* A revoked lease is no answer, so its holder must be asked in another round. */
+        r->began = r->passed;
     round_end(r);
-    (void)release(s, r->dir);
 }
 
 static void round_begin(struct meta_server *s, struct quota_round *r, uint64_t except)
