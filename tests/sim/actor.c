@@ -354,7 +354,7 @@ int a_link(struct actor *a, uint64_t ino, uint64_t parent, const char *name)
 int a_unlink(struct actor *a, uint64_t parent, const char *name, bool dir)
 {
     CALL(a, dir ? "rmdir" : "unlink", tc_unlink(a->cl->tc, parent, name, dir, on_status, a));
-    about(a, CALL_NAMES, parent, 0);
+    about(a, CALL_DELETES, parent, 0);
     return call_wait(a);
 }
 

@@ -86,7 +86,7 @@ void client_new_life(struct client *cl)
         c->lives = tc_realloc(c->lives, c->lives_cap * sizeof *c->lives);
     }
     cl->life = c->n_lives;
-    c->lives[c->n_lives++] = (struct life){.client = cl->index, .process = cl->deaths};
+    c->lives[c->n_lives++] = (struct life){.client = cl->index, .process = cl->deaths, .struck = UINT64_MAX, .ended = UINT64_MAX};
 }
 
 uint32_t life_of_nobody(struct cluster *c)
@@ -102,9 +102,12 @@ uint32_t life_of_nobody(struct cluster *c)
 
 void client_died(struct client *cl, const char *why)
 {
+    struct life *l = &cl->c->lives[cl->life];
+
     cl->deaths++;
-    cl->died = sim_now(cl->c->s);
-    cl->c->lives[cl->life].lost = true;
+    l->lost = true;
+    l->ended = sim_now(cl->c->s);
+    l->struck = MIN(l->struck, l->ended);
     cl->outage = (struct outage){0};
     cluster_log(cl->c, "client %u life %u ended: %s", cl->index, cl->life, why);
     client_new_life(cl);

@@ -107,8 +107,9 @@ struct client {
         uint64_t synced;             /* when the first fsync after it has returned */
         unsigned failed_syncfs;      /* the number of calls of syncfs that have failed since */
     } outage;
-    uint64_t died;        /* the true time of its last death */
     uint64_t sync_errors; /* the number of failed calls of fsync and syncfs */
+    uint64_t name_added;   /* the true time at which the last call that adds a name has ended */
+    uint64_t names_synced; /* when the last successful fsync began, which covers all earlier metadata operations */
     uint64_t kills;
     uint64_t deaths; /* kills that ended what it had not synced */
     struct takeover_mem *keep; /* its state outlives it; NULL: it does not */
@@ -121,6 +122,8 @@ struct life { /* by number */
     uint64_t process; /* the client's deaths before: lives of one process share its buffers */
     bool lost;       /* The process has died. */
     unsigned outage; /* enum outage_cause bits */
+    uint64_t struck; /* the true time at which its outage began or its process died; UINT64_MAX: neither has happened */
+    uint64_t ended;  /* UINT64_MAX: it goes on */
 };
 
 struct actor;

@@ -69,6 +69,7 @@ void outage_begin(struct client *cl, enum outage_cause cause, uint64_t ns)
     cl->outage.at_least_until = MAX(cl->outage.at_least_until, sim_now(c->s) + ns);
     cl->outage.ended = UINT64_MAX;
     c->lives[cl->life].outage |= cause;
+    c->lives[cl->life].struck = MIN(c->lives[cl->life].struck, sim_now(c->s));
     for (unsigned i = 0; i < c->n_actors; i++) {
         if (is_judged(c->actors[i]) && c->actors[i]->calling && c->actors[i]->subject.kind == CALL_WRITES)
             contest(c->actors[i], false);
@@ -79,7 +80,7 @@ void outage_end(struct client *cl)
 {
     struct outage *o = &cl->outage;
 
-    o->ended = sim_now(cl->c->s);
+    o->ended = cl->c->lives[cl->life].ended = sim_now(cl->c->s);
     if (o->causes != OUTAGE_REVOKED)
         o->severe_ended = o->ended;
     o->causes = 0;
@@ -89,11 +90,86 @@ void outage_end(struct client *cl)
     client_new_life(cl);
 }
 
-bool outage_of_another(const struct client *cl, uint64_t since)
+static bool is_struck(const struct life *l, uint64_t from, uint64_t to)
 {
-    for (const struct client *other = cl->c->clients; other < cl->c->clients + cl->c->opt.n_client; other++) {
-        if (other != cl && (other->outage.ended > since || other->died > since))
+    return (l->lost || l->outage) && l->struck <= to && l->ended >= from;
+}
+
+bool outage_of_another(const struct client *cl, uint64_t from, uint64_t to)
+{
+    for (const struct life *l = cl->c->lives; l < cl->c->lives + cl->c->n_lives; l++) {
+        if (l->client != cl->index && is_struck(l, from, to))
             return true;
+    }
+    return false;
+}
+
+struct exposure exposure_of(const struct cluster *c, uint32_t life, uint64_t from, uint64_t to)
+{
+    const struct life *first = &c->lives[life];
+    struct exposure x = {.began = UINT64_MAX};
+
+    for (const struct life *l = first; l < c->lives + c->n_lives; l++) {
+        if (l->client != first->client || l->process != first->process || !is_struck(l, from, to))
+            continue;
+        x.causes |= l->outage;
+        x.died = l->lost;
+        x.began = MIN(x.began, l->struck);
+        x.ended = l->ended;
+    }
+    return x;
+}
+
+struct attempt attempt_begin(const struct actor *a)
+{
+    return (struct attempt){.cl = a->cl, .life = a->cl->life, .last_life = a->cl->life, .begun = sim_now(a->c->s),
+                            .names_synced = a->cl->names_synced};
+}
+
+static bool adds_name(const struct call_subject *s)
+{
+    return s->kind == CALL_CREATES || s->kind == CALL_NAMES;
+}
+
+void attempt_acknowledged(const struct actor *a, struct attempt *t)
+{
+    bool unsynced = a->cl->name_added >= t->names_synced;
+
+    for (unsigned i = 0; i < a->c->n_actors; i++) {
+        const struct actor *other = a->c->actors[i];
+
+        unsynced = unsynced || (other->cl == a->cl && !other->done && other->calling && adds_name(&other->subject));
+    }
+    t->last_life = a->cl->life;
+    t->follows_name = a->subject.kind == CALL_DELETES && unsynced;
+}
+
+struct exposure attempt_exposure(const struct attempt *t)
+{
+    return exposure_of(t->cl->c, t->life, t->begun, t->cl->c->lives[t->last_life].ended);
+}
+
+bool attempt_may_be_lost(const struct attempt *t, bool contradicted)
+{
+    const struct exposure x = attempt_exposure(t);
+
+    if (!t->cl->c->opt.behind)
+        return false;
+    if (x.died || (x.causes & (OUTAGE_NO_RESEND | OUTAGE_EVICTED)))
+        return true;
+    return (x.causes & OUTAGE_REVOKED) && (contradicted || t->follows_name);
+}
+
+bool attempt_await_outcome(struct actor *a, const struct attempt *t, uint64_t dir)
+{
+    while (actor_ready(a) && life_same_process(a->c, t->life, a->cl->life)) {
+        const int r = a_fsync_dir(a, dir);
+
+        if (r == 0)
+            return life_same_process(a->c, t->life, a->cl->life);
+        if (!outcome_unknown(a, r, "fsync"))
+            cluster_fail(a->c, "fsync of directory %llu on client %u: %s", (unsigned long long)dir, a->cl->index, tc_error_name(r));
+        actor_sleep(a, 10 * NS_PER_MS);
     }
     return false;
 }
@@ -127,7 +203,7 @@ static bool inode_may_report(const struct actor *a, const struct ledger *l)
     const struct outage *o = &a->cl->outage;
     const enum call_effect kind = a->subject.kind;
     const uint32_t me = 1U << a->cl->index;
-    const bool names = kind == CALL_CREATES || kind == CALL_NAMES || kind == CALL_ALTERS || kind == CALL_SYNCS_DIR;
+    const bool names = adds_name(&a->subject) || kind == CALL_DELETES || kind == CALL_ALTERS || kind == CALL_SYNCS_DIR;
 
     if ((l->written & me) && may_report(a, l, o->severe_ended))
         return true;
@@ -182,6 +258,10 @@ void excuses_call_ended(struct actor *a, int status)
 
     if (!is_judged(a))
         return;
+    if (adds_name(s))
+        a->cl->name_added = now;
+    if (syncs && status == 0)
+        a->cl->names_synced = MAX(a->cl->names_synced, a->since);
     if (status == ACTOR_KILLED) {
         if (s->kind == CALL_WRITES)
             contest(a, true);

@@ -26,8 +26,41 @@ enum outage_cause {
 void outage_begin(struct client *cl, enum outage_cause cause, uint64_t ns);
 void outage_end(struct client *cl);
 
-/* Whether a client other than @cl has had an outage since the true time @since. Its revocation can then cost @cl an operation (11.9). */
-bool outage_of_another(const struct client *cl, uint64_t since);
+/* Whether a client other than @cl has had an outage or died between these true times. That can cost @cl an operation (11.9). */
+bool outage_of_another(const struct client *cl, uint64_t from, uint64_t to);
+
+/* What has happened to a process while it had a change that was not durable. */
+struct exposure {
+    unsigned causes; /* enum outage_cause bits */
+    bool died;
+    uint64_t began, ended; /* of the first and the last of these events; `ended` is 0 if there was none, and UINT64_MAX if it goes on */
+};
+
+/* Returns the outages and the death of the process of @life that overlap the true times from @from to @to. */
+struct exposure exposure_of(const struct cluster *c, uint32_t life, uint64_t from, uint64_t to);
+
+/* A change that may be acknowledged before it is durable. */
+struct attempt {
+    struct client *cl;
+    uint32_t life;         /* in which it began */
+    uint32_t last_life;    /* in which it was acknowledged */
+    uint64_t begun;
+    uint64_t names_synced; /* of its client, when it began */
+    bool follows_name;     /* It is a deletion, and a new name before it in the write-back log may be unsent. */
+};
+
+/* Call these just before a change, and when it has been acknowledged. */
+struct attempt attempt_begin(const struct actor *a);
+void attempt_acknowledged(const struct actor *a, struct attempt *t);
+/* What has happened to a metadata operation so far. It leaves the write-back log no later than at the end of its life. */
+struct exposure attempt_exposure(const struct attempt *t);
+/*
+ * Whether PROTOCOL 11.9 allows the loss of an acknowledged metadata operation. @contradicted: another client may have changed its name or
+ * its inode, or replaced a mark that it needs.
+ */
+bool attempt_may_be_lost(const struct attempt *t, bool contradicted);
+/* Syncs the directory @dir until the operation is durable or lost. Returns false if its client has died instead. */
+bool attempt_await_outcome(struct actor *a, const struct attempt *t, uint64_t dir);
 
 /* actor.c reports each call that has a subject when it begins, and every call when it has ended. */
 void excuses_call_begins(struct actor *a);

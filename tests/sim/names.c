@@ -274,7 +274,7 @@ static void unsent_step(struct names *n, struct world w)
     bool deletes = false;
 
     w.unsent &= w.unsent - 1;
-    n->contested = n->contested || has_ghosts(n) || outage_of_another(&n->c->clients[l->client], n->recent_since);
+    n->contested = n->contested || has_ghosts(n) || outage_of_another(&n->c->clients[l->client], n->recent_since, UINT64_MAX);
     for (const struct op *before = n->unsent; before <= op; before++)
         deletes = deletes || before->verb == UNLINK || before->verb == RENAME;
     if (n->contested || deletes || l->lost || (l->outage & (OUTAGE_NO_RESEND | OUTAGE_EVICTED)))
@@ -735,14 +735,24 @@ void names_verify(struct actor *a, struct names *n)
 
 /*
  * Whoever creates a name exclusively, or removes it, knows that he alone did: so successes of the two alternate, and
- * at the end their difference is what is there.
+ * at the end their difference is what is there. An operation that was acknowledged counts even if its fsync fails, unless PROTOCOL 11.9
+ * allows its loss.
  */
+struct blow {
+    struct attempt attempt;
+    uint64_t ended; /* It takes no effect after this time. */
+    int name;
+    bool refused;
+};
+
 struct fight {
     struct cluster *c;
     uint64_t dir;
     struct {
         int64_t made, removed, maybe_made, maybe_removed;
     } n[FIGHT_NAMES];
+    struct blow *blows;
+    size_t n_blows, blows_cap;
 };
 
 struct fight *fight_new(struct cluster *c)
@@ -755,6 +765,8 @@ struct fight *fight_new(struct cluster *c)
 
 void fight_free(struct fight *f)
 {
+    if (f)
+        free(f->blows);
     free(f);
 }
 
@@ -779,29 +791,70 @@ static void fight_check(struct fight *f, int i, int64_t least, int64_t most)
                      name_of(i), f->n[i].made, f->n[i].maybe_made, f->n[i].removed, f->n[i].maybe_removed, least, most);
 }
 
+static size_t blow_begin(const struct actor *a, struct fight *f, int name)
+{
+    if (f->n_blows == f->blows_cap) {
+        f->blows_cap = f->blows_cap ? 2 * f->blows_cap : 256;
+        f->blows = tc_realloc(f->blows, f->blows_cap * sizeof *f->blows);
+    }
+    f->blows[f->n_blows] = (struct blow){.attempt = attempt_begin(a), .ended = UINT64_MAX, .name = name};
+    return f->n_blows++;
+}
+
+/* Another process may have changed the name during the outage, or the client's own earlier deletion of it may be lost. */
+static bool blow_may_be_lost(const struct fight *f, const struct blow *b)
+{
+    const struct exposure x = attempt_exposure(&b->attempt);
+    bool contradicted = outage_of_another(b->attempt.cl, b->attempt.begun, x.ended);
+
+    for (const struct blow *other = f->blows; other < f->blows + f->n_blows; other++) {
+        if (other->name == b->name && !other->refused && other->attempt.begun <= x.ended && other->ended >= x.began)
+            contradicted = contradicted || other->attempt.follows_name || !life_same_process(f->c, other->attempt.life, b->attempt.life);
+    }
+    return attempt_may_be_lost(&b->attempt, contradicted);
+}
+
+/* Returns whether the acknowledged operation number @k has certainly taken effect. */
+static bool blow_lands(struct actor *a, struct fight *f, size_t k)
+{
+    struct attempt attempt;
+    int r;
+
+    attempt_acknowledged(a, &f->blows[k].attempt);
+    attempt = f->blows[k].attempt;
+    r = a->c->opt.behind ? a_fsync_dir(a, f->dir) : 0;
+    if (r != 0 && !outcome_unknown(a, r, "fsync of the fight"))
+        cluster_fail(a->c, "fight: fsync: %s", tc_error_name(r));
+    return r == 0 || (attempt_await_outcome(a, &attempt, f->dir) && !blow_may_be_lost(f, &f->blows[k]));
+}
+
 void fight_turn(struct actor *a, struct fight *f)
 {
     int i = (int)sim_below(&a->rng, FIGHT_NAMES);
     bool make = sim_below(&a->rng, 2);
     int64_t *yes = make ? &f->n[i].made : &f->n[i].removed;
     int64_t *maybe = make ? &f->n[i].maybe_made : &f->n[i].maybe_removed;
+    const size_t k = blow_begin(a, f, i);
+    const uint32_t life = a->cl->life;
+    bool unknown = false;
     int r;
 
     ++*maybe; /* until it is known, for the checks of others */
     r = make ? a_make(a, f->dir, name_of(i), S_IFREG | 0644, true) : a_unlink(a, f->dir, name_of(i), false);
-    if (r != -TC_E_NOSPC && outcome_unknown(a, r, "fight"))
-        return;
-    if (r == 0 && a->c->opt.behind) { /* until then it may be lost with the client */
-        int synced = a_fsync_dir(a, f->dir);
-
-        if (synced && outcome_unknown(a, synced, "fsync of the fight"))
-            return;
-    }
-    --*maybe;
     if (r == 0)
-        ++*yes;
-    else if (r != (make ? -TC_E_EXIST : -TC_E_NOENT) && !(make && r == -TC_E_NOSPC && a->c->disks_were_full))
+        unknown = !blow_lands(a, f, k);
+    else if (r == (make ? -TC_E_EXIST : -TC_E_NOENT) || (make && r == -TC_E_NOSPC && a->c->disks_were_full))
+        unknown = false;
+    else if (r != -TC_E_NOSPC && outcome_unknown(a, r, "fight")) /* A call that only reports an earlier loss has no effect. */
+        unknown = r != -TC_E_IO || (exposure_of(a->c, life, a->since, UINT64_MAX).causes & ~(unsigned)OUTAGE_REVOKED);
+    else
         cluster_fail(a->c, "fight/%s: %s", name_of(i), tc_error_name(r));
+    f->blows[k].ended = sim_now(a->c->s) + (unknown && (r != 0 || !life_same_process(a->c, life, a->cl->life)) ? 60 * NS_PER_S : 0);
+    f->blows[k].refused = r != 0 && !unknown;
+    if (unknown)
+        return;
+    --*maybe;
+    *yes += r == 0;
     fight_check(f, i, 0, 1);
 }
 

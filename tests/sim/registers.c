@@ -6,9 +6,10 @@
  * exact: with f(v) the first end and s(v) the last begin of the operations on value v, the history is linearizable
  * if the intervals [f, s] of values with f < s do not overlap, and no [s, f] of the others lies inside one.
  *
- * A write that nobody else saw, of a life that ended before it was synced, may be gone; so it is left out,
- * with that life's own reads of it. One that others see later was written out when its client was heard again: it counts
- * from when they saw it, or from its sync.
+ * A write is at risk until it is synced, or until another client's call on the file has recalled it. If its client has an outage in that
+ * time, it is *late*: it counts from when others saw it, and at the latest from the end of the outage. It may be lost only with its process,
+ * by eviction or full disks, or if another client has written to the file during the outage (PROTOCOL 3.8). Such a write is left out if
+ * nobody else saw it, with its own process's reads of it.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -25,6 +26,12 @@ struct wop {
     uint64_t value, inv, resp; /* resp UINT64_MAX: never answered */
     uint32_t c0, c1, life;
     uint64_t synced;           /* when its first sync was answered; UINT64_MAX: never */
+    uint64_t ended;            /* when the call returned, with any result; UINT64_MAX: not yet */
+    uint64_t recalled;         /* when it had certainly left its client; UINT64_MAX: not yet */
+    /* These are set by weigh_writes(). */
+    struct exposure exposure;
+    bool may_be_lost;
+    uint64_t due; /* Reads that begin after this time cannot miss it, unless it was lost. */
 };
 
 struct rop { /* one cell's share of a read */
@@ -39,6 +46,7 @@ struct shared {
     uint32_t n_cells;
     struct wop *w;
     uint32_t n_w, w_cap;
+    uint32_t n_recalled; /* All writes before this one are. */
     struct rop *r;
     uint32_t n_r, r_cap;
     struct shared *of; /* it is this one, as a snapshot has it; or NULL */
@@ -131,8 +139,21 @@ static uint32_t write_begin(struct actor *a, struct shared *s, uint32_t c0, uint
         s->w = tc_realloc(s->w, s->w_cap * sizeof *s->w);
     }
     s->w[s->n_w] = (struct wop){.value = s->next_value++, .inv = sim_now(a->c->s), .resp = UINT64_MAX, .c0 = c0,
-                                .c1 = c1, .life = a->cl->life, .synced = UINT64_MAX};
+                                .c1 = c1, .life = a->cl->life, .synced = UINT64_MAX, .ended = UINT64_MAX, .recalled = UINT64_MAX};
     return s->n_w++;
+}
+
+/* A read or write of @a has succeeded. It has recalled the earlier writes of other clients, unless they had an outage meanwhile. */
+static void note_recall(const struct actor *a, struct shared *s)
+{
+    for (struct wop *w = s->w + s->n_recalled; w < s->w + s->n_w; w++) {
+        const struct client *writer = &s->c->clients[s->c->lives[w->life].client];
+
+        if (!life_same_process(s->c, w->life, a->cl->life) && w->ended < a->since && writer->outage.ended < a->since)
+            w->recalled = MIN(w->recalled, sim_now(s->c->s));
+    }
+    while (s->n_recalled < s->n_w && s->w[s->n_recalled].recalled != UINT64_MAX)
+        s->n_recalled++;
 }
 
 static void do_write(struct actor *a, struct shared *s, struct handle *h, uint32_t c0, uint32_t c1)
@@ -146,10 +167,13 @@ static void do_write(struct actor *a, struct shared *s, struct handle *h, uint32
     r = a_write(a, h->f, data, (size_t)(c1 - c0) * CELL, s->base + (uint64_t)c0 * CELL, false);
     free(data);
     h->opened = r ? sim_now(a->c->s) : h->opened;
-    if (r == 0)
+    s->w[op].ended = sim_now(a->c->s);
+    if (r == 0) {
         s->w[op].resp = sim_now(a->c->s);
-    else if (!outcome_unknown(a, r, "write"))
+        note_recall(a, s);
+    } else if (!outcome_unknown(a, r, "write")) {
         cluster_fail(a->c, "%s: write failed: %s", s->name, tc_error_name(r));
+    }
 }
 
 static void rop_add(struct shared *s, const struct rop *r)
@@ -188,6 +212,8 @@ static void do_read(struct actor *a, struct shared *s, struct handle *h, uint32_
         cluster_fail(a->c, "%s: short read at cell %u: %zu", s->name, c0, a->len);
         return;
     }
+    if (s->n_w)
+        note_recall(a, s);
     for (uint32_t i = c0; i < c1 && !a->c->failed; i++) {
         uint64_t value = cell_value(s, i, a->data + (size_t)(i - c0) * CELL);
 
@@ -271,7 +297,7 @@ void shared_verify(struct actor *a, struct shared *s)
 struct zone {
     uint64_t value, first_end, last_begin;
     uint64_t begin; /* of the write */
-    bool late; /* it may have reached the stores at any time until its sync */
+    bool late; /* it may have reached the stores at any time until it was due */
     bool dropped;
     const struct wop *w;
 };
@@ -299,6 +325,29 @@ static void judge_fail(struct shared *s, uint32_t cell, const char *what, const 
                  x->value, y ? y->value : 0);
 }
 
+/* Whether another process may have written to the file during the outages of @w. Data that it has retained itself counts too. */
+static bool is_contradicted(struct shared *s, const struct wop *w)
+{
+    for (const struct wop *v = s->w; v < s->w + s->n_w && v->inv <= w->exposure.ended; v++) {
+        if (!life_same_process(s->c, v->life, w->life) && MAX(v->ended, v->exposure.ended) >= w->exposure.began)
+            return true;
+    }
+    return false;
+}
+
+static void weigh_writes(struct shared *s)
+{
+    for (uint32_t i = 0; i < s->n_w; i++)
+        s->w[i].exposure = exposure_of(s->c, s->w[i].life, s->w[i].ended, MIN(s->w[i].synced, s->w[i].recalled));
+    for (uint32_t i = 0; i < s->n_w; i++) {
+        struct wop *w = &s->w[i];
+        const struct exposure *x = &w->exposure;
+
+        w->may_be_lost = w->resp == UINT64_MAX || x->died || (x->causes & OUTAGE_DISCARDS) || (x->causes && is_contradicted(s, w));
+        w->due = w->may_be_lost ? w->synced : MIN(w->synced, MAX(w->resp, x->ended));
+    }
+}
+
 /* Zones of one cell's values; the number. */
 static uint32_t cell_zones(struct shared *s, uint32_t cell, struct zone *z)
 {
@@ -311,14 +360,13 @@ static uint32_t cell_zones(struct shared *s, uint32_t cell, struct zone *z)
         if (w->c0 > cell || cell >= w->c1)
             continue;
         z[n] = (struct zone){.value = w->value, .first_end = w->resp, .last_begin = w->inv, .begin = w->inv, .w = w,
-                             .late = w->resp == UINT64_MAX || life_may_lose(s->c, w->life)};
-        z[n].dropped = z[n].late && w->synced == UINT64_MAX;
+                             .late = w->may_be_lost || w->exposure.causes, .dropped = w->may_be_lost && w->synced == UINT64_MAX};
         n++;
     }
     for (uint32_t pass = 0; pass < 2; pass++) {
         for (uint32_t i = 0; pass == 1 && i < n; i++)
             if (z[i].late && !z[i].dropped)
-                z[i].first_end = z[i].w->synced;
+                z[i].first_end = z[i].w->due;
         for (uint32_t i = 0; i < s->n_r; i++) {
             const struct rop *r = &s->r[i];
             struct zone key = {.value = r->value}, *at;
@@ -332,7 +380,7 @@ static uint32_t cell_zones(struct shared *s, uint32_t cell, struct zone *z)
             }
             if (pass == 0 && at->dropped && !life_same_process(s->c, at->w->life, r->life))
                 at->dropped = false; /* another saw it: it counts */
-            if (pass == 1 && at->late && !at->dropped && life_same_process(s->c, r->life, at->w->life) && r->inv < at->w->synced)
+            if (pass == 1 && at->late && !at->dropped && life_same_process(s->c, r->life, at->w->life) && r->inv < at->w->due)
                 continue; /* perhaps before it was lost */
             if (pass == 1) {
                 at->first_end = MIN(at->first_end, r->resp);
@@ -377,6 +425,7 @@ void shared_judge(struct shared *s)
 {
     struct zone *z = tc_calloc(s->n_w + 1, sizeof *z);
 
+    weigh_writes(s);
     for (uint32_t i = 0; i < s->n_cells && !s->c->failed; i++)
         judge_cell(s, i, z);
     free(z);

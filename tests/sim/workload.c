@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which actor does what. */
 #include "sim/workload.h"
-#include "sim/nemesis.h"
 
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+
+#include "sim/nemesis.h"
 
 struct workload {
     struct cluster *c;
@@ -57,6 +58,15 @@ struct workload *workload_new(struct cluster *c)
     w->fight = fight_new(c);
     w->lockers = lockers_new(c);
     return w;
+}
+
+void ask_for_cut(struct actor *a, uint64_t odds)
+{
+    if (!(a->c->opt.faults & FAULT_CUT) || sim_below(&a->rng, odds))
+        return;
+    a->cl->wants_cut = true;
+    actor_sleep(a, 55 * NS_PER_MS); /* until after the next tick */
+    a->cl->wants_cut = false;
 }
 
 void models_free(struct models *m)
@@ -251,6 +261,8 @@ static void verify_main(struct actor *a)
         lockers_verify(a, w->lockers);
     if (w->scans && !w->c->failed)
         scans_verify(a, w->scans);
+    if (w->walks && !w->c->failed)
+        walks_verify(a, w->walks);
     if (w->shots && !w->c->failed)
         shots_verify(a, w->shots);
 }

@@ -41,6 +41,9 @@ void workload_say_who_waits(struct cluster *c, const char *phase);
 /* After everything settled: read all back, on every client, and judge the histories. */
 bool workload_verify(struct workload *w);
 
+/* With the fault `cut`, one in @odds calls asks the nemesis to cut the client off, so that its next changes are still unsent in an outage. */
+void ask_for_cut(struct actor *a, uint64_t odds);
+
 /* An open file, valid for the client's present process. */
 struct handle {
     struct tc_file *f;
@@ -145,6 +148,7 @@ void models_verify(struct actor *a, struct models *m);
 
 /* workload_walks.c: starts its own actors. The caller frees the result. */
 struct walks *walks_start(struct cluster *c);
+void walks_verify(struct actor *a, struct walks *ws); /* the changes that an outage or a death has put at risk */
 
 /* workload_snapshots.c */
 struct shots;

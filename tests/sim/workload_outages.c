@@ -71,12 +71,7 @@ static bool survives(const struct round *r)
 /* The causes of the owner's outages since the changes began. */
 static unsigned causes(const struct round *r)
 {
-    const struct cluster *c = r->owner->c;
-    unsigned all = 0;
-
-    for (uint32_t life = r->life; life < c->n_lives; life++)
-        all |= life_same_process(r->owner->c, life, r->life) ? c->lives[life].outage : 0;
-    return all;
+    return exposure_of(r->owner->c, r->life, r->begun, UINT64_MAX).causes;
 }
 
 static bool adds_name(const struct item *it)
@@ -87,7 +82,7 @@ static bool adds_name(const struct item *it)
 /* Whether the operation may be lost although the owner survives. A lost name takes later deletions with it, also in other workloads. */
 static bool may_lose(const struct round *r, const struct item *it)
 {
-    bool contradicted = it->contradicted || outage_of_another(r->owner, r->begun);
+    bool contradicted = it->contradicted || outage_of_another(r->owner, r->begun, UINT64_MAX);
 
     for (const struct item *other = r->items; other < r->items + ITEMS && it->change == UNLINK; other++)
         contradicted = contradicted || (adds_name(other) && other->contradicted) || r->owner->c->opt.work != WORK_OUTAGES;
@@ -366,11 +361,7 @@ static void play(struct actor *a, struct round *r)
     r->begun = sim_now(a->c->s);
     r->deaths = a->cl->deaths;
     r->sync_errors = a->cl->sync_errors;
-    if (a->c->opt.faults & FAULT_CUT) {
-        a->cl->wants_cut = true;
-        actor_sleep(a, 55 * NS_PER_MS);
-        a->cl->wants_cut = false;
-    }
+    ask_for_cut(a, 1);
     for (uint64_t k = first; k < first + ITEMS && survives(r) && !a->c->failed; k++) {
         if (r->items[k % ITEMS].change != KEEP)
             change(a, r, &r->items[k % ITEMS]);

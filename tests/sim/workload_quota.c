@@ -5,6 +5,7 @@
  *
  * The synced sizes never exceed the limit, except by data that a client held during an outage (15.8). EDQUOT is returned only by the call
  * that extends a file, and only if the files could have exceeded the limit. A file is abandoned after a call with an unknown outcome.
+ * Only one actor at a time uses a file, so nobody contradicts a change, and a surviving client must still have it after a failed fsync.
  */
 #include "sim/workload_quota.h"
 
@@ -25,6 +26,9 @@ struct quota_file {
     uint64_t size;
     char name[16];
     bool busy;
+    struct attempt named; /* the create or the deletion in this turn, if `cl` is set */
+    struct attempt sized; /* the same for a change of the size */
+    uint64_t sized_at;    /* when that was acknowledged */
 };
 
 struct quota_work {
@@ -80,6 +84,7 @@ static int extend(struct actor *a, struct quota_work *q, struct quota_file *f, c
 static int resize(struct actor *a, struct quota_work *q, struct quota_file *f)
 {
     const uint64_t old_size = f->size;
+    struct attempt attempt;
     struct handle h;
     int r = handle_open(a, &h, f->ino, TC_OPEN_WRITE);
 
@@ -87,6 +92,8 @@ static int resize(struct actor *a, struct quota_work *q, struct quota_file *f)
         return r;
     if (a->size != f->size)
         cluster_fail(a->c, "quota: client %u sees %s with %" PRIu64 " bytes instead of %" PRIu64, a->cl->index, f->name, a->size, f->size);
+    ask_for_cut(a, 32);
+    attempt = attempt_begin(a);
     if (h.kills != a->cl->kills) {
         r = ACTOR_KILLED;
     } else if (sim_below(&a->rng, 4)) {
@@ -96,25 +103,74 @@ static int resize(struct actor *a, struct quota_work *q, struct quota_file *f)
         q->least -= MIN(q->least, old_size - f->size);
         r = a_truncate(a, f->ino, f->size);
     }
-    if (r == 0)
+    if (r == 0) {
+        f->sized = attempt;
+        f->sized_at = sim_now(a->c->s);
+        attempt_acknowledged(a, &f->sized);
         r = h.kills == a->cl->kills ? a_fsync(a, h.f) : ACTOR_KILLED;
+    }
     handle_close(a, &h);
     if (r == 0 && f->size < old_size)
         q->removed += old_size - f->size;
     return r;
 }
 
+/* The outages of the client while the new size was acknowledged but not synced. */
+static struct exposure size_exposure(const struct actor *a, const struct quota_file *f)
+{
+    return exposure_of(a->c, f->sized.life, f->sized_at, sim_now(a->c->s));
+}
+
+static void name_changed(const struct actor *a, struct quota_file *f, struct attempt attempt)
+{
+    f->named = attempt;
+    attempt_acknowledged(a, &f->named);
+}
+
+static bool may_be_lost(const struct attempt *t)
+{
+    return attempt_may_be_lost(t, outage_of_another(t->cl, t->begun, attempt_exposure(t).ended));
+}
+
+/* A call has failed. The changes that were acknowledged before it in this turn must be there, unless the protocol allows their loss. */
+static void check_survival(struct actor *a, const struct quota_work *q, const struct quota_file *f)
+{
+    const struct attempt *first = f->named.cl ? &f->named : &f->sized;
+    struct exposure x;
+    int r;
+
+    if (!first->cl || !attempt_await_outcome(a, first, q->dir))
+        return;
+    r = a_lookup(a, q->dir, f->name);
+    if (r != 0 && r != -TC_E_NOENT && outcome_unknown(a, r, "quota"))
+        return;
+    if (r != (f->ino ? 0 : -TC_E_NOENT) && !(f->named.cl && may_be_lost(&f->named)))
+        cluster_fail(a->c, "quota: client %u has lost the %s of %s, which nobody has contradicted: %s", a->cl->index,
+                     f->ino ? "creation" : "deletion", f->name, tc_error_name(r));
+    if (r != 0 || !f->sized.cl)
+        return;
+    x = size_exposure(a, f);
+    if (a->size != f->size && !x.died && !(x.causes & OUTAGE_DISCARDS))
+        cluster_fail(a->c, "quota: client %u has lost the size %" PRIu64 " of %s, which nobody has contradicted", a->cl->index, f->size,
+                     f->name);
+}
+
 static int file_turn(struct actor *a, struct quota_work *q, struct quota_file *f)
 {
     const uint64_t old_size = f->size;
-    const uint32_t life = a->cl->life;
+    const uint64_t sync_errors = a->cl->sync_errors;
+    const struct attempt attempt = attempt_begin(a);
     int r = 0;
 
+    f->named = f->sized = (struct attempt){0};
     if (f->ino && sim_below(&a->rng, 4) == 0) {
         q->least -= MIN(q->least, f->size);
         r = a_unlink(a, q->dir, f->name, false);
-        r = r ? r : a_fsync_dir(a, q->dir);
-        q->removed += r == 0 && !life_may_lose(a->c, life) ? f->size : 0;
+        if (r == 0) {
+            name_changed(a, f, attempt);
+            r = a_fsync_dir(a, q->dir);
+        }
+        q->removed += r == 0 && (a->cl->sync_errors == sync_errors || !may_be_lost(&f->named)) ? f->size : 0;
         f->ino = f->size = 0;
         return r;
     }
@@ -122,9 +178,11 @@ static int file_turn(struct actor *a, struct quota_work *q, struct quota_file *f
         (void)snprintf(f->name, sizeof f->name, "q%u", q->names++);
         r = a_make(a, q->dir, f->name, S_IFREG | 0644, true);
         f->ino = a->ino;
+        if (r == 0)
+            name_changed(a, f, attempt);
     }
     r = r ? r : resize(a, q, f);
-    if (r == 0 && f->size > old_size && !life_may_lose(a->c, life))
+    if (r == 0 && f->size > old_size && !(size_exposure(a, f).causes & (OUTAGE_REVOKED | OUTAGE_EXPIRED)))
         q->least += f->size - old_size;
     if (q->least > LIMIT)
         cluster_fail(a->c, "quota: the files have %" PRIu64 " bytes after client %u has extended %s", q->least, a->cl->index, f->name);
@@ -139,11 +197,14 @@ static void turn(struct actor *a, struct quota_work *q)
         int r;
 
         f->busy = true;
+        ask_for_cut(a, 32);
         r = file_turn(a, q, f);
         if (r != 0 && !outcome_unknown(a, r, "quota"))
             cluster_fail(a->c, "quota: %s of %s on client %u: %s", a->doing, f->name, a->cl->index, tc_error_name(r));
-        if (r != 0)
+        if (r != 0) {
+            check_survival(a, q, f);
             f->ino = f->size = 0;
+        }
         f->busy = false;
     }
     actor_sleep(a, sim_below(&a->rng, 300 * NS_PER_MS));

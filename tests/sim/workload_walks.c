@@ -4,7 +4,8 @@
  * then does what chmod -R and rm -r do. From a random step on, the other clients look up its entries.
  *
  * Each entry only moves forward through the states below. A lookup must show at least the state that was acknowledged before it began,
- * or, if the changing client may have lost operations, the state that is known to be durable. A tree is abandoned at the first error.
+ * or the state that is known to be durable while the changing client has an outage. Nobody contradicts a walk, so the change must be there
+ * afterwards, unless PROTOCOL 11.9 allows its loss anyway. A tree is abandoned at the first error, and looked at again at the end.
  */
 #include <stdio.h>
 #include <sys/stat.h>
@@ -20,6 +21,7 @@ struct entry {
     uint64_t parent, ino;
     char name[16];
     enum state begun, acknowledged, durable;
+    struct attempt change; /* the last one that was acknowledged */
 };
 
 struct walk {
@@ -49,10 +51,23 @@ static bool continues(const struct actor *a, const struct walk *w)
     return a->cl->kills == w->kills && a->cl->life == w->life && a->cl->ready && !a->c->failed;
 }
 
+/* Only the top has its name in a directory that others change. If they replace the mark there, its loss can take the rest with it. */
+static bool may_be_missing(const struct walk *w, const struct attempt *change, uint64_t since)
+{
+    const struct exposure x = attempt_exposure(change);
+    const struct entry *top = &w->entries[0];
+    const bool needs_root = top->durable < top->acknowledged && top->change.begun <= change->begun;
+
+    if (w->owner->c->opt.behind && (x.causes & OUTAGE_REVOKED) && x.ended >= since)
+        return true;
+    return attempt_may_be_lost(change, needs_root && outage_of_another(w->owner, top->change.begun, x.ended));
+}
+
 /* The caller is another client than the owner, or the owner has synced, so whatever it sees is durable. */
 static void entry_check(struct actor *a, const struct walk *w, struct entry *e)
 {
     enum state acknowledged = e->acknowledged, durable = e->durable, seen = DELETED;
+    const struct attempt change = e->change;
     int r = a_lookup(a, e->parent, e->name);
 
     if (r != -TC_E_NOENT && r != -TC_E_STALE) {
@@ -60,7 +75,7 @@ static void entry_check(struct actor *a, const struct walk *w, struct entry *e)
             return;
         seen = (a->mode & 0777) == MODE_CHANGED ? CHANGED : CREATED;
     }
-    if (seen > e->begun || seen < durable || (seen < acknowledged && !life_may_lose(a->c, w->life)))
+    if (seen > e->begun || seen < durable || (seen < acknowledged && !may_be_missing(w, &change, a->since)))
         cluster_fail(a->c, "client %u sees %s in state %u (begun %u, acknowledged %u, durable %u)", a->cl->index, e->name, seen, e->begun,
                      acknowledged, durable);
     e->durable = MAX(e->durable, seen);
@@ -69,14 +84,19 @@ static void entry_check(struct actor *a, const struct walk *w, struct entry *e)
 static bool entry_advance(struct actor *a, struct walk *w, unsigned n, enum state to)
 {
     struct entry *e = &w->entries[n];
+    struct attempt change;
 
     actor_sleep(a, sim_below(&a->rng, 2 * NS_PER_MS));
+    ask_for_cut(a, UINT64_C(2) * ENTRIES);
     if (!continues(a, w))
         return false;
     w->steps++;
     e->begun = to;
+    change = attempt_begin(a);
     if (!succeeded(a, to == CHANGED ? a_chmod(a, e->ino, MODE_CHANGED) : a_unlink(a, e->parent, e->name, n < DIRS), "change"))
         return false;
+    attempt_acknowledged(a, &change);
+    e->change = change;
     e->acknowledged = to;
     return true;
 }
@@ -126,13 +146,19 @@ static bool pause_for(struct actor *a, struct walk *w, uint64_t ms)
     return true;
 }
 
+/* Whatever has happened to a surviving client, all its changes are durable unless one of its fsyncs has failed. */
 static bool tree_change(struct actor *a, struct walk *w, enum state to)
 {
-    if (!tree_advance(a, w, 0, to) || !continues(a, w) || !succeeded(a, a_sync(a), "sync"))
+    const uint64_t sync_errors = a->cl->sync_errors;
+    const bool complete = tree_advance(a, w, 0, to);
+
+    if (a->cl->kills != w->kills || !succeeded(a, a_sync(a), "sync"))
         return false;
-    for (unsigned n = 0; n < ENTRIES && continues(a, w); n++)
+    for (unsigned n = 0; n < ENTRIES && a->cl->sync_errors == sync_errors; n++)
+        w->entries[n].durable = MAX(w->entries[n].durable, w->entries[n].acknowledged);
+    for (unsigned n = 0; n < ENTRIES && complete && continues(a, w); n++)
         entry_check(a, w, &w->entries[n]);
-    return continues(a, w);
+    return complete && continues(a, w);
 }
 
 static void walker_main(struct actor *a)
@@ -167,6 +193,16 @@ static void watcher_main(struct actor *a)
             entry_check(a, w, &w->entries[sim_below(&a->rng, ENTRIES)]);
         }
         actor_sleep(a, sim_below(&a->rng, 10 * NS_PER_MS));
+    }
+}
+
+void walks_verify(struct actor *a, struct walks *ws)
+{
+    for (struct walk *w = ws->all; w < ws->all + ws->n; w++) {
+        for (struct entry *e = w->entries; e < w->entries + ENTRIES && !a->c->failed; e++) {
+            if (e->acknowledged != CREATED && attempt_exposure(&e->change).ended)
+                entry_check(a, w, e);
+        }
     }
 }
 
