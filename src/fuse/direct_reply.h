@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sends the reply to a direct READ from another thread while any file may be mapped writable (docs/internals/FUSE.md 3.2).
+ * Sends the reply to a direct READ from another thread while any page may be mapped writable (docs/internals/FUSE.md 3.2).
  *
  * The kernel locks the reader's pages within the write of such a reply. They may belong to a mapping of a file on this mount, and a store,
  * an msync or an invalidation may hold their lock until the event loop has answered their writeback.

@@ -91,6 +91,7 @@ static void note_pages(struct tc_mount *m, uint64_t ino)
 {
     uint64_t other = takeover_mem_note(m->keep, ino);
 
+    tc_set_paged(m->client, ino, true);
     if (other) /* there is no room for both notes: nothing of that one is to be known any more */
         invalidate_inode(m, other, 0, UINT64_MAX, nothing, NULL);
 }

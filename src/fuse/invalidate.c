@@ -24,6 +24,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/mapped_stores.h"
 #include "common/base/log.h"
 #include "fuse/last_page.h"
 #include "fuse/notify_gate.h"
@@ -277,6 +278,9 @@ static void piece_done(struct env_job *j)
     if (piece_retry(p))
         return;
     env_timer_cancel(p->m->env, &p->look_timer);
+    /* Any request that has filled a page since the piece began has superseded it. */
+    if (v && p->result == 0 && p->range.start == 0 && p->range.end == UINT64_MAX)
+        tc_set_paged(p->m->client, p->ino, false);
     if (p->done)
         p->done(p->done_arg);
     if (v) {

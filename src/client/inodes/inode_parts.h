@@ -50,6 +50,8 @@ struct inode_outside {
     unsigned discarding; /* invalidations of pages whose write failed, for which fsync waits */
     unsigned voiding;    /* invalidations of pages that may have been changed under a lost lock */
     unsigned page_era;   /* It changes at the start and end of each of those. */
+    unsigned mappable;   /* its files that are open for reading and writing */
+    bool paged;          /* The kernel may have pages. Unlike kernel_pages, this is not set by direct I/O. */
     uint64_t holes_start, holes_end; /* This range includes every hole that the kernel may have pages for. The end is 0 if there is none. */
 };
 

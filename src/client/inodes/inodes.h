@@ -527,6 +527,7 @@ struct tc_client {
         struct attr_drop *attr_drops; /* invalidations in flight, which may not end before the client does */
         struct revocation *revocations; /* dentry_revocation.c */
         struct tc_file *mappable;       /* the files that are open for reading and writing */
+        unsigned paged_mappable;        /* those of them whose inode has outside.paged */
         struct given_name *given;
         unsigned n_given;
         uint64_t serial;
@@ -622,6 +623,7 @@ struct tc_file *outside_mappable(const struct inode *i);
 bool outside_may_be_dirty(const struct inode *i);
 void outside_file_opened(struct tc_file *f);
 void outside_file_closed(struct tc_file *f);
+void outside_set_paged(struct inode *i, bool paged);
 /* The kernel may have pages for this hole. Only a store to such a page can change the extents of the file. */
 void outside_hole(struct inode *i, uint64_t start, uint64_t end);
 /* Whether the kernel may have a dirty page in a hole between these offsets. */

@@ -97,14 +97,31 @@ static bool is_mappable(const struct tc_file *f)
 
 void outside_file_opened(struct tc_file *f)
 {
-    if (is_mappable(f))
-        DL_APPEND2(f->ino->c->outside.mappable, f, mappable_prev, mappable_next);
+    struct inode *i = f->ino;
+
+    if (!is_mappable(f))
+        return;
+    DL_APPEND2(i->c->outside.mappable, f, mappable_prev, mappable_next);
+    i->outside.mappable++;
+    i->c->outside.paged_mappable += i->outside.paged;
 }
 
 void outside_file_closed(struct tc_file *f)
 {
-    if (f->mappable_prev)
-        DL_DELETE2(f->ino->c->outside.mappable, f, mappable_prev, mappable_next);
+    struct inode *i = f->ino;
+
+    if (!f->mappable_prev)
+        return;
+    DL_DELETE2(i->c->outside.mappable, f, mappable_prev, mappable_next);
+    i->outside.mappable--;
+    i->c->outside.paged_mappable -= i->outside.paged;
+}
+
+void outside_set_paged(struct inode *i, bool paged)
+{
+    i->c->outside.paged_mappable -= i->outside.paged ? i->outside.mappable : 0;
+    i->outside.paged = paged;
+    i->c->outside.paged_mappable += paged ? i->outside.mappable : 0;
 }
 
 static void pages_given(struct inode *i)

@@ -11,9 +11,18 @@
 
 #include "client/ops/ops.h"
 
+void tc_set_paged(struct tc_client *c, uint64_t ino, bool paged)
+{
+    struct inode *i = inode_find(c, ino);
+
+    if (i)
+        outside_set_paged(i, paged);
+}
+
 bool tc_may_have_mappings(const struct tc_client *c)
 {
-    return c->outside.mappable != NULL;
+    /* Nothing is known about the pages of the previous daemon until they are gone. */
+    return c->purges_before > 0 ? c->outside.mappable != NULL : c->outside.paged_mappable > 0;
 }
 
 /* ---- known files ---- */
