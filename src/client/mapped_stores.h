@@ -20,6 +20,8 @@ struct tc_call *tc_collect_replacement(struct tc_client *c, uint64_t parent, con
 /* Those of every file, because the client does not know which of them lie below a directory. */
 struct tc_call *tc_collect_all_stores(struct tc_client *c, tc_status_fn *fn, void *arg);
 
+/* Whether @ino is open for reading and writing. */
+bool tc_is_mappable(struct tc_client *c, uint64_t ino);
 /* Records that the kernel is about to cache pages of @ino, or that it has dropped all of them. */
 void tc_set_paged(struct tc_client *c, uint64_t ino, bool paged);
 /* Whether any file that is open for reading and writing, as a shared writable mapping requires, may have pages in the kernel. */

@@ -1,31 +1,47 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements direct_reply.h. */
+/*
+ * Implements direct_reply.h.
+ *
+ *   a thread lists the caller's mappings ──► the loop decides ──► a thread sends the reply or the refusal
+ *
+ * Most replies need only the last step. Invalidations wait for that step alone, because the first can wait for a lease.
+ */
 #include "fuse/direct_reply.h"
 
 #include "client/mapped_stores.h"
 #include "fuse/notify_gate.h"
+#include "fuse/pinned_pages.h"
+#include "fuse/proc.h"
+#include "fuse/shared_mappings.h"
+#include "fuse/system_call.h"
+
+#define ASK_LATER_NS (NS_PER_MS / 50) /* for a caller that is about to sleep; it grows with each attempt */
+#define WAITS_MAX 100u                /* about 0.1 s in total */
 
 struct direct_reply {
     struct env_job job;
     struct tc_mount *m;
     uint64_t unique;
-    struct direct_reply *prev, *next;
+    int tid;
+    struct shared_mapping *mappings;
+    size_t n_mappings;
+    struct env_timer timer; /* repeats the decision */
+    unsigned waits;
+    uint64_t sent_at;
+    struct direct_reply *prev, *next; /* m->checked_replies, and then m->direct_replies */
     size_t len;
     uint8_t bytes[];
 };
 
-/* The kernel names a lock owner in direct I/O, and only there. */
-static bool is_direct_read(const struct request *q)
+static void reply_free(struct direct_reply *r)
 {
-    struct fuse_read_in in;
-
-    if (q->opcode != FUSE_READ || q->len < sizeof(struct fuse_in_header) + sizeof(in))
-        return false;
-    memcpy(&in, q->raw + sizeof(struct fuse_in_header), sizeof(in));
-    return in.read_flags & FUSE_READ_LOCKOWNER;
+    free(r->mappings);
+    free(r);
 }
 
-static void reply_run(struct env_job *j)
+/* ---- sending ---- */
+
+static void send_run(struct env_job *j)
 {
     struct direct_reply *r = container_of(j, struct direct_reply, job);
 
@@ -33,28 +49,157 @@ static void reply_run(struct env_job *j)
     (void)notify_gate_send(fuse_session_fd(r->m->se), &(struct iovec){r->bytes, r->len}, 1);
 }
 
-static void reply_done(struct env_job *j)
+static void send_done(struct env_job *j)
 {
     struct direct_reply *r = container_of(j, struct direct_reply, job);
 
     request_answered(r->m, r->unique);
     DL_DELETE(r->m->direct_replies, r);
-    free(r);
+    reply_free(r);
+}
+
+static void send_start(struct direct_reply *r)
+{
+    r->job = (struct env_job){.run = send_run, .done = send_done};
+    r->sent_at = env_now(r->m->env);
+    DL_APPEND(r->m->direct_replies, r);
+    /* Replies must not wait for each other, because unanswered READs can occupy all of the slots that the WRITE needs. */
+    env_job_submit(r->m->env, &r->m->pages_queue, &r->job);
+}
+
+bool direct_reply_is_sending(const struct tc_mount *m, uint64_t time)
+{
+    return m->direct_replies && m->direct_replies->sent_at <= time;
+}
+
+/* ---- deciding ---- */
+
+static bool any_is_lost(const struct direct_reply *r, const struct pending_request *t)
+{
+    for (size_t n = 0; n < r->n_mappings; n++) {
+        if (pinned_may_be_lost(r->m, t, r->mappings[n].ino))
+            return true;
+    }
+    return false;
+}
+
+static void refuse(struct direct_reply *r, int error)
+{
+    struct fuse_out_header out = {.len = sizeof(out), .error = -error, .unique = r->unique};
+
+    memcpy(r->bytes, &out, sizeof(out));
+    r->len = sizeof(out);
+}
+
+/* Whether @t belongs to the read in which its thread sleeps. That thread may also have submitted asynchronous reads before. */
+static bool is_synchronous(const struct direct_reply *r, const struct pending_request *t, const struct system_call *call)
+{
+    struct fuse_in_header h;
+
+    memcpy(&h, t->q->raw, sizeof(h));
+    return call->kind == SYSCALL_READ && request_read_in(t->q).offset >= call->offset &&
+           proc_descriptor_inode(r->tid, call->fd) == ino_of(r->m, h.nodeid);
+}
+
+/* Whether the thread may hold pins for a READ that it has not sent yet, because it waits for a page fault or for a free slot. */
+static bool may_be_submitting(const struct direct_reply *r, const struct system_call *call)
+{
+    const struct fop *op;
+
+    if (call->kind != SYSCALL_SUBMIT && call->kind != SYSCALL_WORKER)
+        return false;
+    DL_FOREACH(r->m->ops, op)
+    {
+        if (op->tid == r->tid && op->kind == FOP_READ)
+            return true;
+    }
+    return proc_state(r->tid) == 'D';
+}
+
+static bool has_unread_requests(const struct tc_mount *m)
+{
+    return poll(&(struct pollfd){.fd = fuse_session_fd(m->se), .events = POLLIN}, 1, 0) > 0;
+}
+
+/* Some mapping of the caller has been invalidated. Returns false if it is too early to decide. */
+static bool judge_caller(struct direct_reply *r, const struct pending_request *t)
+{
+    struct system_call call = system_call_of(r->tid);
+    bool synchronous = is_synchronous(r, t, &call), submitting = may_be_submitting(r, &call), continues;
+    struct range buffer = {0, UINT64_MAX};
+    const struct tc_file *f = tc_file_of(r->m->client, request_read_in(t->q).fh);
+
+    /* The thread's other asynchronous READs must arrive before it counts as checked. */
+    if (!synchronous && (call.kind == SYSCALL_RUNNING || has_unread_requests(r->m)) && ++r->waits < WAITS_MAX)
+        return false;
+    if (synchronous && call.buffer_len > 0)
+        buffer = (struct range){call.buffer, call.buffer + call.buffer_len};
+    continues = synchronous && f && !file_direct(f);
+    for (const struct shared_mapping *map = r->mappings; map < r->mappings + r->n_mappings; map++) {
+        if (map->end <= buffer.start || map->start >= buffer.end || !pinned_may_be_lost(r->m, t, map->ino))
+            continue;
+        refuse(r, continues ? 0 : EINTR);
+        if (!continues)
+            pinned_expect_retry(r->m, map->ino);
+    }
+    if (!submitting)
+        pinned_thread_checked(r->m, r->tid, true);
+    return true;
+}
+
+static void decide(struct env_timer *timer)
+{
+    struct direct_reply *r = container_of(timer, struct direct_reply, timer);
+    const struct pending_request *t = request_find(r->m, r->unique);
+
+    if (!t) /* The mount has been stopped. */
+        return;
+    if (!any_is_lost(r, t)) {
+        pinned_thread_checked(r->m, r->tid, r->n_mappings > 0);
+    } else if (!judge_caller(r, t)) {
+        env_timer_set(r->m->env, timer, env_now(r->m->env) + r->waits * ASK_LATER_NS);
+        return;
+    }
+    DL_DELETE(r->m->checked_replies, r);
+    send_start(r);
+}
+
+static void inspect_run(struct env_job *j)
+{
+    struct direct_reply *r = container_of(j, struct direct_reply, job);
+
+    if (!notify_gate_enter())
+        return;
+    r->n_mappings = shared_mappings_of(r->tid, r->m->dev, &r->mappings);
+    notify_gate_leave();
+}
+
+static void inspect_done(struct env_job *j)
+{
+    decide(&container_of(j, struct direct_reply, job)->timer);
 }
 
 bool direct_reply_start(struct tc_mount *m, const struct pending_request *t, const struct iovec *iov, int count)
 {
     const struct fuse_out_header *out = iov[0].iov_base;
     struct direct_reply *r;
+    bool inspects;
 
-    if (!is_direct_read(t->q) || !tc_may_have_mappings(m->client))
+    if (!request_is_direct_read(t->q))
+        return false;
+    inspects = out->len > sizeof(*out) && pinned_needs_inspection(m, t);
+    if (!inspects && !tc_may_have_mappings(m->client))
         return false;
     r = tc_malloc(sizeof(*r) + out->len);
-    *r = (struct direct_reply){.job = {.run = reply_run, .done = reply_done}, .m = m, .unique = t->unique};
+    *r = (struct direct_reply){.m = m, .unique = t->unique, .tid = t->tid, .timer.fn = decide};
     r->len = iov_gather(r->bytes, out->len, iov, count);
-    DL_APPEND(m->direct_replies, r);
-    /* Replies must not wait for each other, because unanswered READs can occupy all of the slots that the WRITE needs. */
-    env_job_submit(m->env, &m->pages_queue, &r->job);
+    if (inspects) {
+        r->job = (struct env_job){.run = inspect_run, .done = inspect_done};
+        DL_APPEND(m->checked_replies, r);
+        env_job_submit(m->env, &m->pages_queue, &r->job);
+    } else {
+        send_start(r);
+    }
     return true;
 }
 
@@ -62,8 +207,9 @@ void direct_replies_free(struct tc_mount *m)
 {
     struct direct_reply *r, *next;
 
+    DL_CONCAT(m->direct_replies, m->checked_replies);
     DL_FOREACH_SAFE(m->direct_replies, r, next)
     {
-        free(r);
+        reply_free(r);
     }
 }

@@ -14,6 +14,7 @@
 #include "common/env/takeover_memory.h"
 #include "fuse/caller.h"
 #include "fuse/last_page.h"
+#include "fuse/pinned_pages.h"
 #include "fuse/truncation.h"
 
 /* NULL: it is closed, as another process has done before it could say so; @req is answered. */
@@ -246,6 +247,8 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t si
         note_pages(m, op->ino);
         truncations_overtaken(m, op->ino, op->off + op->len);
     }
+    if (op->writeback)
+        pinned_file_written_back(m, op->ino);
     if (op->direct)
         op->kind = FOP_PLAIN; /* no page is locked under it; the client drops what others have cached there */
     else
@@ -282,13 +285,14 @@ static void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         flush_unlocked(op, 0);
 }
 
-static void op_release(fuse_req_t req, fuse_ino_t ino TC_UNUSED, struct fuse_file_info *fi)
+static void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     struct tc_file *f = file_of(req, fi);
 
     if (!f)
         return;
     tc_release(mount_of(req)->client, f);
+    pinned_file_released(mount_of(req), ino_of(mount_of(req), ino));
     fuse_reply_err(req, 0);
 }
 

@@ -133,7 +133,9 @@ struct tc_mount {
     uint64_t probes_started;
     uint64_t unreachable; /* the last inode for which a failed probe was logged */
     struct size_raise *raises;
-    struct direct_reply *direct_replies;
+    struct direct_reply *checked_replies; /* direct_reply.c: those whose callers are being inspected */
+    struct direct_reply *direct_replies;  /* those that are being sent, in order */
+    struct pinned_pages *pinned;          /* pinned_pages.c; NULL until it is needed */
     struct page_writeback *write_backs;
     uint32_t write_backs_started;
     bool write_back_failed; /* The last one did, and that has been logged. */

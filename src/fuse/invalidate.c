@@ -28,6 +28,7 @@
 #include "common/base/log.h"
 #include "fuse/last_page.h"
 #include "fuse/notify_gate.h"
+#include "fuse/pinned_pages.h"
 
 #define PIECES_RUNNING_MAX 16 /* each has a thread, and a takeover or a leader change invalidates every cached file at once */
 #define INVAL_PASSES_MAX 3
@@ -61,6 +62,7 @@ struct inval_piece {
     int result;
     unsigned tries;
     struct env_timer again_timer;
+    struct page_removal removal;
     bool may_hang; /* on a page locked under a WRITE */
     bool counted;  /* in m->pieces_running; a piece that is expected to hang is not */
     struct inval_piece *queue_prev, *queue_next; /* m->pieces_waiting */
@@ -186,6 +188,14 @@ static void inval_check(struct inval *v)
         env_defer(v->io->m->env, &v->end_task);
 }
 
+static void piece_end(struct inval_piece *p)
+{
+    env_timer_cancel(p->m->env, &p->look_timer);
+    if (p->range.end)
+        page_removal_ended(p->m, &p->removal, p->ino);
+    piece_free(p);
+}
+
 static void pieces_start(struct tc_mount *m)
 {
     while (m->pieces_waiting && m->pieces_running < PIECES_RUNNING_MAX) {
@@ -193,7 +203,7 @@ static void pieces_start(struct tc_mount *m)
 
         DL_DELETE2(m->pieces_waiting, p, queue_prev, queue_next);
         if (!p->inval) { /* superseded before it ran */
-            piece_free(p);
+            piece_end(p);
             continue;
         }
         p->counted = true;
@@ -212,6 +222,10 @@ static void piece_uncount(struct inval_piece *p)
 /* Pages may hang, attributes do not. */
 static void piece_submit(struct inval_piece *p)
 {
+    if (p->range.end && !page_removal_may_start(p->m, &p->removal, p->ino)) {
+        env_timer_set(p->m->env, &p->again_timer, env_now(p->m->env) + READER_LOOK_NS);
+        return;
+    }
     if (!p->range.end || p->may_hang) {
         env_job_submit(p->m->env, p->range.end ? &p->m->pages_queue : &p->m->notify_queue, &p->job);
         return;
@@ -222,7 +236,12 @@ static void piece_submit(struct inval_piece *p)
 
 static void piece_again(struct env_timer *t)
 {
-    piece_submit(container_of(t, struct inval_piece, again_timer));
+    struct inval_piece *p = container_of(t, struct inval_piece, again_timer);
+
+    if (p->inval)
+        piece_submit(p);
+    else /* superseded while it waited */
+        piece_end(p);
 }
 
 /* Does its thread sleep in the kernel as one does that waits for a page? If that cannot be seen: so it seems, after a while. */
@@ -260,7 +279,6 @@ static bool piece_retry(struct inval_piece *p)
         !tc_referenced(p->m->client, p->ino))
         return false;
     p->tries++;
-    p->again_timer.fn = piece_again;
     env_timer_set(p->m->env, &p->again_timer, env_now(p->m->env) + NS_PER_MS);
     return true;
 }
@@ -277,7 +295,6 @@ static void piece_done(struct env_job *j)
     pieces_start(p->m);
     if (piece_retry(p))
         return;
-    env_timer_cancel(p->m->env, &p->look_timer);
     /* Any request that has filled a page since the piece began has superseded it. */
     if (v && p->result == 0 && p->range.start == 0 && p->range.end == UINT64_MAX)
         tc_set_paged(p->m->client, p->ino, false);
@@ -287,7 +304,7 @@ static void piece_done(struct env_job *j)
         DL_DELETE(v->pieces, p);
         inval_check(v);
     }
-    piece_free(p);
+    piece_end(p);
 }
 
 static struct inval_piece *piece_new(struct tc_mount *m, uint64_t ino)
@@ -297,6 +314,7 @@ static struct inval_piece *piece_new(struct tc_mount *m, uint64_t ino)
     p->m = m;
     p->ino = ino;
     p->job = (struct env_job){.run = piece_run, .done = piece_done};
+    p->again_timer.fn = piece_again;
     DL_APPEND2(m->pieces, p, all_prev, all_next);
     return p;
 }

@@ -25,6 +25,7 @@
 #include "fuse/location.h"
 #include "fuse/notify_gate.h"
 #include "fuse/page_writeback.h"
+#include "fuse/pinned_pages.h"
 #include "fuse/proc.h"
 #include "fuse/requests.h"
 #include "fuse/supervise.h"
@@ -566,5 +567,6 @@ void mount_free(struct tc_mount *m)
     size_free(m);
     page_writebacks_free(m);
     direct_replies_free(m);
+    pinned_pages_free(m);
     truncations_free(m);
 }

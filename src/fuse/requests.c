@@ -12,6 +12,7 @@
 #include "fuse/accounting.h"
 #include "fuse/direct_reply.h"
 #include "fuse/mount_record.h"
+#include "fuse/pinned_pages.h"
 
 #define ANSWER_MAX 256u /* The reply to a CREATE is the longest that is recorded. */
 
@@ -27,6 +28,21 @@ struct pending_request *request_find(const struct tc_mount *m, uint64_t unique)
     while (t && t->unique != unique)
         t = t->chain;
     return t;
+}
+
+struct fuse_read_in request_read_in(const struct request *q)
+{
+    struct fuse_read_in in = {0};
+
+    if (q->opcode == FUSE_READ && q->len >= sizeof(struct fuse_in_header) + sizeof(in))
+        memcpy(&in, q->raw + sizeof(struct fuse_in_header), sizeof(in));
+    return in;
+}
+
+/* The kernel names a lock owner in direct I/O, and only there. */
+bool request_is_direct_read(const struct request *q)
+{
+    return request_read_in(q).read_flags & FUSE_READ_LOCKOWNER;
 }
 
 /* ---- reading ------------------------------------------------------------------------------------------------------- */
@@ -130,6 +146,7 @@ struct pending_request *request_read(struct tc_mount *m, int fd, int *ret_errno)
     t->id = takeover_mem_id(m->keep, t->q);
     t->b = takeover_mem_buf(m->keep, t->q->raw, (uint32_t)n);
     enter(m, t);
+    pinned_request_arrived(m, t);
     return t;
 }
 

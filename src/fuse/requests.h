@@ -35,6 +35,7 @@ struct pending_request {
     int tid;
     bool interrupted;
     bool restored; /* A previous daemon has read it, and may have answered it just before it died. */
+    uint64_t pinned_since; /* pinned_pages.h: the serial before which it has pinned no page */
     uint64_t counted_from; /* accounting.c: when it arrived, or 0 if it is not counted */
     uint32_t uid;
     char program[PROGRAM_NAME_SIZE];
@@ -48,6 +49,8 @@ struct pending_request *request_read(struct tc_mount *m, int fd, int *ret_errno)
 /* Frees a request that needs no reply, after it has been handled. For any other request this does nothing. */
 void request_put(struct tc_mount *m, struct pending_request *t);
 struct pending_request *request_find(const struct tc_mount *m, uint64_t unique); /* NULL if it has been answered */
+struct fuse_read_in request_read_in(const struct request *q); /* the arguments of a READ; all zero for any other request */
+bool request_is_direct_read(const struct request *q);
 /* Sends a reply or a notification, and frees the request that it answers. The result is that of writev(2). */
 ssize_t request_answer(struct tc_mount *m, int fd, const struct iovec *iov, int count);
 /* The same for a reply that consists of the errno @err or of @body. */

@@ -30,6 +30,11 @@ static const struct {
     long native, compat;
     enum system_call_kind kind;
 } calls[] = {
+    {SYS_read, COMPAT(3, 3), SYSCALL_READ},
+    {SYS_readv, COMPAT(145, 145), SYSCALL_READ},
+    {SYS_pread64, COMPAT(180, 180), SYSCALL_READ},
+    {SYS_preadv, COMPAT(333, 361), SYSCALL_READ},
+    {SYS_preadv2, COMPAT(378, 392), SYSCALL_READ},
     {SYS_write, COMPAT(4, 4), SYSCALL_WRITE},
     {SYS_writev, COMPAT(146, 146), SYSCALL_WRITE},
     {SYS_pwrite64, COMPAT(181, 181), SYSCALL_WRITE},
@@ -54,6 +59,17 @@ static const struct {
     {SYS_renameat2, COMPAT(353, 382), SYSCALL_EXCHANGE},
 };
 
+static void parse_read(struct system_call *call, long number, const uint64_t *args)
+{
+    if (number == SYS_read || number == SYS_pread64 || number == COMPAT(3, 3) || number == COMPAT(180, 180)) {
+        call->buffer = args[1];
+        call->buffer_len = args[2];
+    }
+    /* 32-bit programs split the offset, and preadv2() takes -1 for the current position. */
+    if (sizeof(long) == 8 && (number == SYS_pread64 || number == SYS_preadv || number == SYS_preadv2) && (int64_t)args[3] > 0)
+        call->offset = args[3];
+}
+
 /* The line has the call's number, its six arguments, the stack pointer and the program counter. */
 static struct system_call parse(const char *line)
 {
@@ -72,8 +88,10 @@ static struct system_call parse(const char *line)
         return (struct system_call){.kind = SYSCALL_WORKER};
     for (size_t n = 0; n < ARRAY_SIZE(calls); n++) {
         if (number == calls[n].native || number == calls[n].compat)
-            call = (struct system_call){calls[n].kind, (int)args[0]};
+            call = (struct system_call){.kind = calls[n].kind, .fd = (int)args[0]};
     }
+    if (call.kind == SYSCALL_READ)
+        parse_read(&call, number, args);
     if (call.kind == SYSCALL_APPEND && !(args[5] & RWF_APPEND))
         call.kind = SYSCALL_WRITE;
     if (call.kind == SYSCALL_EXCHANGE && !(args[4] & RENAME_EXCHANGE))

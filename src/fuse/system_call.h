@@ -5,10 +5,13 @@
  */
 #pragma once
 
+#include <stdint.h>
+
 enum system_call_kind {
     SYSCALL_UNKNOWN,
     SYSCALL_RUNNING,  /* The thread has sent the request but is not asleep yet, so ask again. */
     SYSCALL_WORKER,   /* It is a worker thread of the kernel, as for io_uring. */
+    SYSCALL_READ,     /* read(), pread() and their vectored forms */
     SYSCALL_WRITE,    /* any synchronous write without RWF_APPEND */
     SYSCALL_APPEND,   /* pwritev2() with RWF_APPEND */
     SYSCALL_SUBMIT,   /* to AIO or io_uring */
@@ -20,7 +23,9 @@ enum system_call_kind {
 
 struct system_call {
     enum system_call_kind kind;
-    int fd; /* only for SYSCALL_APPEND */
+    int fd; /* only for SYSCALL_APPEND and SYSCALL_READ */
+    /* These are only for SYSCALL_READ, and 0 if they are not known. */
+    uint64_t buffer, buffer_len, offset;
 };
 
 struct system_call system_call_of(int tid);

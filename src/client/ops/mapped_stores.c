@@ -11,6 +11,13 @@
 
 #include "client/ops/ops.h"
 
+bool tc_is_mappable(struct tc_client *c, uint64_t ino)
+{
+    const struct inode *i = inode_find(c, ino);
+
+    return i && i->outside.mappable > 0;
+}
+
 void tc_set_paged(struct tc_client *c, uint64_t ino, bool paged)
 {
     struct inode *i = inode_find(c, ino);

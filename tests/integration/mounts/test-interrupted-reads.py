@@ -2,16 +2,22 @@
 # SPDX-License-Identifier: Apache-2.0
 """A READ is in flight when the mount's daemon dies or loses its lease, and another client then changes the file.
 
-The kernel's page cache must show the new content afterwards (FUSE.md 3.6 and 7.5).
+The kernel's page cache must show the new content afterwards (FUSE.md 3.6 and 7.5). A direct READ must not deliver its data to pages of a
+mapping that have been invalidated meanwhile (3.2.1).
 """
-import contextlib, glob, os, signal, time
+import collections, contextlib, ctypes, errno, glob, itertools, mmap, os, signal, struct, sys, threading, time
 from concurrent.futures import ThreadPoolExecutor
 import suite
 from cluster import BUILD, Cluster, Mount, need_fuse, read, wait_until, write
 
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'together'))
+import ways  # noqa: E402
+
 suite.declare('ram long')
 
 PAGE = os.sysconf('SC_PAGESIZE')
+SIZE = 2 << 20  # The kernel splits a direct read of this size.
+libc = ctypes.CDLL(None, use_errno=True)
 background = ThreadPoolExecutor(4).submit
 
 
@@ -24,6 +30,10 @@ def stopped(*pids):
     finally:
         for pid in pids:
             os.kill(pid, signal.SIGCONT)
+
+
+def storage_stopped(c):
+    return stopped(*(d.proc.pid for name, d in c.daemons.items() if name.startswith('storage')))
 
 
 @contextlib.contextmanager
@@ -76,7 +86,7 @@ def late_truncation(c, near, far, fault, sizes):
     first, second, third = sizes
     with shared_file(near, far, '/late-%d' % time.monotonic_ns(), first) as (reader, writer):
         resize(writer, first, second)
-        with stopped(*(d.proc.pid for name, d in c.daemons.items() if name.startswith('storage'))):
+        with storage_stopped(c):
             reading = background(os.pread, reader, first, 0)
             if not any(waits_for_page(near) for _ in range(5)):
                 return False
@@ -90,6 +100,14 @@ def late_truncation(c, near, far, fault, sizes):
     return True
 
 
+@suite.case
+def late_truncations(c, near, far):
+    for fault, sizes in ((daemon_dies, (100, 200, 300)), (daemon_dies, (200, 100, 300)), (daemon_dies, (200, 300, 100)),
+                         (lease_expires, (100, 200, 300))):
+        assert any(late_truncation(c, near, far, fault, sizes) for _ in range(30)), 'the kernel never waited for the page'
+
+
+@suite.case
 def answered_twice(c, near, far):
     """The next daemon repeats a READ whose pages are up to date. Another READ holds up the invalidation before it gets to them."""
     with shared_file(near, far, '/twice', 64 * PAGE) as (reader, writer):
@@ -103,6 +121,129 @@ def answered_twice(c, near, far):
         assert reading.result() == b'xxx'
 
 
+def read_once(way, fd, buffer):
+    """Returns the count or a negative errno value. Python's own functions would hide EINTR."""
+    address = ctypes.addressof(ctypes.c_char.from_buffer(buffer))
+    iov, offset = struct.pack('PN', address, len(buffer)), ctypes.c_int64(0)
+    if way == 'aio':
+        return ways.async_library().transfer_aio(False, fd, iov, 0, offset, 0)
+    if way in ways.ASYNCHRONOUS:
+        return ways.async_library().transfer_uring(False, fd, iov, 0, offset, 0, way == 'uring-worker')
+    if way == 'preadv':
+        count = libc.preadv64(fd, iov, 1, offset)
+    else:
+        count = libc.pread64(fd, ctypes.c_void_p(address), ctypes.c_size_t(len(buffer)), offset)
+    return count if count >= 0 else -ctypes.get_errno()
+
+
+def read_ways():
+    """A descriptor that appends bypasses the page cache even without O_DIRECT."""
+    return ['pread', 'preadv', 'appending', *sorted(set(ways.ASYNCHRONOUS) - ways.unavailable())]
+
+
+class Transfer(collections.namedtuple('Transfer', 'way source data mapping theirs')):
+    """A descriptor of a file that is not cached, its data, a mapping of another file, and another client's descriptor of that."""
+
+    def write_elsewhere(self):
+        os.pwrite(self.theirs, b'y', SIZE)
+
+    def read_into_mapping(self, attempts=100):
+        """Only the ways that the kernel cannot continue through its page cache may need to be repeated."""
+        while (count := read_once(self.way, self.source, self.mapping)) != SIZE:
+            attempts -= 1
+            assert attempts > 0 and self.way not in ('pread', 'preadv'), (self.way, count)
+            assert count == -errno.EINTR or (self.way == 'appending' and count > 0), (self.way, count)
+        assert self.mapping[:] == self.data, '%s: the mapping lacks the data' % self.way
+        self.mapping.flush()
+        assert os.pread(self.theirs, SIZE, 0) == self.data, '%s: the file lacks the data' % self.way  # Promise: direct-read-into-mapping
+
+    def read_into_memory(self):
+        """The daemon knows the buffer of a pread(). For the other ways, it relies on the process having no such mapping."""
+        with mmap.mmap(-1, SIZE) as memory:
+            if self.way in ('pread', 'appending'):
+                assert read_once(self.way, self.source, memory) == SIZE, self.way
+            else:
+                self.mapping.madvise(mmap.MADV_DONTFORK)
+                if (child := os.fork()) == 0:
+                    os._exit(read_once(self.way, self.source, memory) != SIZE)
+                assert os.waitpid(child, 0)[1] == 0, self.way
+            assert memory[:] == self.data, self.way
+
+
+@contextlib.contextmanager
+def transfer(near, far, way):
+    name, data = '/pinned-%d' % time.monotonic_ns(), os.urandom(SIZE)
+    with open(far.path + name + '-source', 'wb', buffering=0) as f:
+        f.write(data)
+        os.fsync(f.fileno())
+    flags = os.O_RDWR | os.O_APPEND if way == 'appending' else os.O_RDONLY | os.O_DIRECT
+    with open(os.open(near.path + name + '-source', flags), 'rb') as source, open(far.path + name, 'w+b') as theirs:
+        resize(theirs.fileno(), SIZE, SIZE + 1)
+        with open(near.path + name, 'r+b') as mine, mmap.mmap(mine.fileno(), SIZE) as mapping:
+            yield Transfer(way, source.fileno(), data, mapping, theirs.fileno())
+
+
+def is_resident(buffer):
+    pages = ctypes.create_string_buffer(len(buffer) // PAGE)
+    assert libc.mincore(ctypes.byref(ctypes.c_char.from_buffer(buffer)), ctypes.c_size_t(len(buffer)), pages) == 0
+    return any(page & 1 for page in pages.raw)
+
+
+def keeps_sleeping(thread):
+    def switches():
+        status = read('/proc/self/task/%d/status' % thread)
+        return 'State:\tR' not in status and status[status.index('voluntary_ctxt_switches'):]
+    before = switches()
+    time.sleep(0.05)
+    return before and before == switches()
+
+
+def invalidated_during(c, near, far, way, reader, fault):
+    """The read waits for the storage nodes until @fault has made the daemon drop the mapping's pages. Returns False if they stayed, in
+    which case nothing has been tested. That happens if the kernel has written them back, because that data must be stored first."""
+    with transfer(near, far, way) as t, ThreadPoolExecutor(1) as pool:
+        t.mapping[:] = bytes(SIZE)
+        thread, dropped = pool.submit(threading.get_native_id).result(), False
+        with storage_stopped(c):
+            reading = pool.submit(reader, t)
+            wait_until('the read waits', lambda: keeps_sleeping(thread))
+            faulting = background(fault, t)
+            with contextlib.suppress(TimeoutError):
+                dropped = wait_until('the pages are dropped', lambda: not is_resident(t.mapping), 5)
+        faulting.result()
+        reading.result()
+    return dropped
+
+
+def until_effective(attempt, *args):
+    assert any(attempt(*args) for _ in range(5)), 'the pages were never dropped'
+
+
+@suite.case
+def recall_during_direct_read(c, near, far):
+    for way, reader in itertools.product(read_ways(), (Transfer.read_into_mapping, Transfer.read_into_memory)):
+        until_effective(invalidated_during, c, near, far, way, reader, Transfer.write_elsewhere)
+
+
+@suite.case
+def takeover_during_direct_read(c, near, far):
+    until_effective(invalidated_during, c, near, far, 'pread', Transfer.read_into_mapping,
+                    lambda _: os.kill(near.served_by(), signal.SIGKILL))
+
+
+@suite.case
+def direct_reads_beside_writer(c, near, far):
+    """Pages are also invalidated before the READ arrives, and while it is being answered. An undisturbed read is never refused."""
+    for way in read_ways():
+        with transfer(near, far, way) as t:
+            t.read_into_mapping(attempts=1)
+            t.mapping[:] = bytes(SIZE)
+            reading = background(t.read_into_mapping)
+            while not reading.done():
+                t.write_elsewhere()
+            reading.result()
+
+
 def main():
     need_fuse()
     with Cluster() as c:
@@ -110,10 +251,11 @@ def main():
         near.args[:0] = ['env', 'LD_PRELOAD=%s/tests/integration/libdie-after-reply.so' % BUILD, 'TERCET_DIE=%s/die' % c.dir]
         c.mounts.append(near)
         near.mount()
-        for fault, sizes in ((daemon_dies, (100, 200, 300)), (daemon_dies, (200, 100, 300)), (daemon_dies, (200, 300, 100)),
-                             (lease_expires, (100, 200, 300))):
-            assert any(late_truncation(c, near, far, fault, sizes) for _ in range(30)), 'the kernel never waited for the page'
+        direct_reads_beside_writer(c, near, far)
+        late_truncations(c, near, far)
         answered_twice(c, near, far)
+        recall_during_direct_read(c, near, far)
+        takeover_during_direct_read(c, near, far)
 
 
 if __name__ == '__main__':

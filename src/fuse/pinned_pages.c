@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements pinned_pages.h. */
+#include "fuse/pinned_pages.h"
+
+#include "client/mapped_stores.h"
+#include "fuse/direct_reply.h"
+#include "fuse/mount_record.h"
+
+#define READERS_MAX 4096u
+#define UNMAPPED_NS NS_PER_S       /* A thread without mappings is inspected at most once in this time. */
+#define REPLY_WAIT_NS NS_PER_S     /* A reply that takes longer waits for a page, perhaps behind the recall that needs the invalidation. */
+#define RETRY_EXPECTED_NS NS_PER_S /* after a refused READ */
+#define DELAY_MIN_NS (25 * NS_PER_MS)
+#define DELAY_MAX_NS (200 * NS_PER_MS) /* Other clients wait for the invalidation. */
+
+/* A file that has been invalidated or written back while it was open for reading and writing. */
+struct pinned_file {
+    uint64_t ino;
+    unsigned removals;  /* in progress */
+    uint64_t removed;   /* the serial of the last one */
+    bool written_back;  /* Pinning dirties a page, so none has been lost before the first writeback. */
+    uint64_t delay;     /* of its invalidations, until @delay_ends */
+    uint64_t delay_ends;
+    uint64_t delay_for; /* the value of @removed when @delay was last raised */
+    UT_hash_handle hh;
+};
+
+struct pinned_reader {
+    int tid;
+    uint64_t since;
+    uint64_t unmapped_until;
+};
+
+struct pinned_pages {
+    uint64_t serial;
+    unsigned removals; /* in progress, of all files */
+    struct pinned_file *files;
+    struct pinned_reader readers[READERS_MAX]; /* After a collision, a thread starts again from the serial 0. */
+};
+
+static struct pinned_pages *state_of(struct tc_mount *m)
+{
+    if (!m->pinned)
+        m->pinned = tc_calloc(1, sizeof(*m->pinned));
+    return m->pinned;
+}
+
+static struct pinned_file *file_find(const struct tc_mount *m, uint64_t ino)
+{
+    struct pinned_file *f = NULL;
+
+    if (m->pinned)
+        HASH_FIND(hh, m->pinned->files, &ino, sizeof(ino), f);
+    return f;
+}
+
+void pinned_file_released(struct tc_mount *m, uint64_t ino)
+{
+    struct pinned_file *f = file_find(m, ino);
+
+    if (!f || f->removals > 0 || tc_is_mappable(m->client, ino))
+        return;
+    HASH_DEL(m->pinned->files, f);
+    free(f);
+}
+
+/* A call such as read-ahead can keep a file open beyond its RELEASE, so each new entry reconsiders the oldest one. */
+static void sweep_oldest(struct tc_mount *m)
+{
+    struct pinned_file *f = m->pinned->files;
+
+    if (!f)
+        return;
+    HASH_DEL(m->pinned->files, f);
+    HASH_ADD(hh, m->pinned->files, ino, sizeof(f->ino), f);
+    pinned_file_released(m, f->ino);
+}
+
+/* Returns NULL if the file cannot be mapped writable. */
+static struct pinned_file *file_get(struct tc_mount *m, uint64_t ino)
+{
+    struct pinned_pages *s = state_of(m);
+    struct pinned_file *f = file_find(m, ino);
+
+    if (f || !tc_is_mappable(m->client, ino))
+        return f;
+    sweep_oldest(m);
+    f = tc_calloc(1, sizeof(*f));
+    f->ino = ino;
+    f->written_back = m->kept->generation > 0; /* A previous daemon may have received the pages. */
+    HASH_ADD(hh, s->files, ino, sizeof(f->ino), f);
+    return f;
+}
+
+void pinned_file_written_back(struct tc_mount *m, uint64_t ino)
+{
+    struct pinned_file *f = file_get(m, ino);
+
+    if (f)
+        f->written_back = true;
+}
+
+/* ---- invalidations ---- */
+
+bool page_removal_may_start(struct tc_mount *m, struct page_removal *r, uint64_t ino)
+{
+    uint64_t now = env_now(m->env);
+
+    if (!r->file) {
+        struct pinned_file *f = file_get(m, ino);
+
+        r->asked_at = r->asked_at ? r->asked_at : now;
+        if (f && now < f->delay_ends && now < r->asked_at + f->delay)
+            return false;
+        r->began_at = now;
+        if (!f)
+            return true;
+        r->file = f;
+        f->removals++;
+        m->pinned->removals++;
+    }
+    /* Replies that start from now on take this removal into account. The earlier ones must have dirtied their pages first. */
+    return !direct_reply_is_sending(m, r->began_at) || now >= r->began_at + REPLY_WAIT_NS;
+}
+
+void page_removal_ended(struct tc_mount *m, struct page_removal *r, uint64_t ino)
+{
+    struct pinned_file *f = r->began_at ? file_get(m, ino) : NULL; /* It may have been opened meanwhile. */
+
+    if (!f)
+        return;
+    if (TAKE(r->file)) {
+        f->removals--;
+        m->pinned->removals--;
+    }
+    f->removed = ++m->pinned->serial;
+    pinned_file_released(m, ino);
+}
+
+/* ---- readers ---- */
+
+static struct pinned_reader *reader_of(const struct tc_mount *m, int tid)
+{
+    return &m->pinned->readers[(unsigned)tid % READERS_MAX];
+}
+
+static bool is_paged_read(const struct request *q)
+{
+    return q->opcode == FUSE_READ && !request_is_direct_read(q);
+}
+
+void pinned_request_arrived(struct tc_mount *m, struct pending_request *t)
+{
+    struct pinned_reader *r = m->pinned ? reader_of(m, t->tid) : NULL;
+
+    if (r && (t->q->opcode == FUSE_OPEN || t->q->opcode == FUSE_CREATE))
+        pinned_thread_checked(m, t->tid, true);
+    if (!r || r->tid != t->tid)
+        return;
+    t->pinned_since = r->since;
+    if (is_paged_read(t->q)) /* This may be a fault in a new mapping. */
+        r->unmapped_until = 0;
+}
+
+void pinned_thread_checked(struct tc_mount *m, int tid, bool has_mappings)
+{
+    uint64_t serial = state_of(m)->serial;
+
+    *reader_of(m, tid) = (struct pinned_reader){tid, serial, has_mappings ? 0 : env_now(m->env) + UNMAPPED_NS};
+}
+
+bool pinned_needs_inspection(const struct tc_mount *m, const struct pending_request *t)
+{
+    const struct pinned_reader *r;
+
+    if (t->tid <= 0)
+        return false;
+    if (t->restored)
+        return true;
+    if (!m->pinned || (m->pinned->removals == 0 && m->pinned->serial == t->pinned_since))
+        return false;
+    r = reader_of(m, t->tid);
+    return r->tid != t->tid || env_now(m->env) >= r->unmapped_until;
+}
+
+bool pinned_may_be_lost(const struct tc_mount *m, const struct pending_request *t, uint64_t ino)
+{
+    const struct pinned_file *f = file_find(m, ino);
+
+    return t->restored || (f && (f->removals > 0 || (f->written_back && f->removed > t->pinned_since)));
+}
+
+void pinned_expect_retry(struct tc_mount *m, uint64_t ino)
+{
+    struct pinned_file *f = file_get(m, ino);
+    uint64_t now = env_now(m->env);
+
+    if (!f)
+        return;
+    if (now >= f->delay_ends)
+        f->delay = DELAY_MIN_NS;
+    else if (f->delay_for != f->removed)
+        f->delay = MIN(2 * f->delay, DELAY_MAX_NS);
+    f->delay_for = f->removed;
+    f->delay_ends = now + RETRY_EXPECTED_NS;
+}
+
+void pinned_pages_free(struct tc_mount *m)
+{
+    struct pinned_file *f, *next;
+
+    if (!m->pinned)
+        return;
+    f = m->pinned->files;
+    HASH_CLEAR(hh, m->pinned->files);
+    for (; f; f = next) {
+        next = f->hh.next;
+        free(f);
+    }
+    free(TAKE(m->pinned));
+}

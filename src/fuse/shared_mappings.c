@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements shared_mappings.h with /proc/TID/maps. */
+#include "fuse/shared_mappings.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/base.h"
+#include "fuse/proc.h"
+
+/* A line reads "START-END rw-s OFFSET MAJOR:MINOR INODE PATH". Only the inode number is decimal. */
+static bool parse(char *line, const char *dev, struct shared_mapping *out)
+{
+    unsigned long major, minor;
+    char *rest, its_dev[48];
+
+    out->start = strtoull(line, &rest, 16);
+    if (*rest != '-')
+        return false;
+    out->end = strtoull(rest + 1, &rest, 16);
+    if (strlen(rest) < strlen(" rw-s") || rest[2] != 'w' || rest[4] != 's')
+        return false;
+    (void)strtoull(rest + strlen(" rw-s"), &rest, 16);
+    major = strtoul(rest, &rest, 16);
+    if (*rest != ':')
+        return false;
+    minor = strtoul(rest + 1, &rest, 16);
+    out->ino = strtoull(rest, NULL, 10);
+    (void)snprintf(its_dev, sizeof(its_dev), "%lu:%lu", major, minor);
+    return strcmp(its_dev, dev) == 0;
+}
+
+size_t shared_mappings_of(int tid, const char *dev, struct shared_mapping **out)
+{
+    struct shared_mapping mapping;
+    char *maps, *rest;
+    size_t n = 0;
+
+    *out = NULL;
+    (void)proc_read(tid, "maps", &maps);
+    for (char *line = strtok_r(maps, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
+        if (!parse(line, dev, &mapping))
+            continue;
+        *out = tc_realloc(*out, (n + 1) * sizeof(**out));
+        (*out)[n++] = mapping;
+    }
+    free(maps);
+    return n;
+}
