@@ -486,6 +486,37 @@ START_TEST(secret_is_lost_with_its_protection) /* Promise: disconnected-metadata
 }
 END_TEST
 
+static void write_after_chmod(struct actor *a)
+{
+    struct scene *s = a->arg;
+    uint8_t data[LEN];
+
+    memset(data, 'x', sizeof(data));
+    ck_assert_int_eq(a_lookup(a, s->ino, "a"), 0);
+    s->n = a->ino;
+    ck_assert_int_eq(a_open(a, s->n, TC_OPEN_WRITE, &s->f), 0);
+    ck_assert_int_eq(a_chmod(a, s->n, 0600), 0);
+    s->status = a_write(a, s->f, data, LEN, 0, false);
+    s->replaced = true;
+}
+
+START_TEST(secret_is_written_only_under_its_protection) /* Promise: disconnected-metadata */
+{
+    for (int contradicted = 0; contradicted < 2; contradicted++) {
+        struct scene s = {0};
+
+        begin(&s, NONE);
+        scene_cut(&s, HOLDER, true, true, true);
+        actor_new(&s.c->clients[HOLDER], write_after_chmod, &s);
+        ck_assert_int_eq(script_run(&s, OTHER, contradicted ? "utimes a" : "ls"), 0);
+        reconnect(&s);
+        listing_is(&s, "ls", contradicted ? "a@=a b=b c=c s/" : "a=x:600 b=b c=c s/");
+        ck_assert(s.replaced && s.status == (contradicted ? -TC_E_IO : 0));
+        cluster_free(s.c);
+    }
+}
+END_TEST
+
 /* One commit verifies all the write leases after the outage, and follows the operation that is lost. */
 START_TEST(loss_leaves_other_leases_alone)
 {
@@ -594,7 +625,8 @@ int main(void)
                                   waiting_deletion_fails, evicted_client_resends_nothing, next_session_reports_the_loss, busy_directory,
                                   contradiction_follows_a_move, published_file_has_its_data, resending_needs_no_storage_node,
                                   moved_file_can_still_be_contradicted, waiting_overwrite_fails, secret_is_lost_with_its_protection,
-                                  fsync_waits_for_earlier_operations, loss_is_reported_without_a_lookup};
+                                  fsync_waits_for_earlier_operations, loss_is_reported_without_a_lookup,
+                                  secret_is_written_only_under_its_protection};
 
     return cases_run("resend", tests, ARRAY_SIZE(tests));
 }

@@ -305,6 +305,7 @@ struct inode {
 
     /* names written behind (writeback.h) */
     uint64_t op;      /* the last operation of the stream that concerns it */
+    uint64_t restricted_by; /* the last of those that may have taken someone's permission to read it (PROTOCOL 11.10) */
     bool making;      /* it is made by one that is not settled: its leases have no ids yet (PROTOCOL 11.10) */
     bool commit_late; /* a commit waits for that */
     struct pending_loss lost; /* of operations on this directory */

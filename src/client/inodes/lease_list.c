@@ -47,7 +47,7 @@ void leases_session_ended(struct tc_client *c)
     {
         inode_pin(i);
         inode_changes_anew(i);
-        i->op = 0; /* The next session numbers its operations from 1 again. */
+        i->op = i->restricted_by = 0; /* The next session numbers its operations from 1 again. */
         if (i->x)
             lease_lost(c, i, 0);
         delegation_forget(c, i);

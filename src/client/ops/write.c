@@ -394,7 +394,9 @@ static void write_tick(struct tc_call *call)
         call_finish(call, -TC_E_IO);
         return;
     }
-    if (file_refuses(call) || append_waits(w) || write_enter_for(w) || append_decide(w))
+    if (file_refuses(call) || (!call->entered && writeback_wait(call, i->restricted_by)))
+        return;
+    if (append_waits(w) || write_enter_for(w) || append_decide(w))
         return;
     off = w->append ? takeover_append_offset(c, w->data, i->x->rec->size) : w->off;
     if (w->w.mapped) { /* a mapping never extends the file */

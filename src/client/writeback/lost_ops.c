@@ -69,6 +69,15 @@ static void unmake(struct tc_client *c, struct inode *i)
     waitq_wake(&i->io_wq);
 }
 
+/* A program that has just restricted access to @i may be about to write a secret. */
+static void writers_fail(const struct inode *i)
+{
+    for (struct tc_file *f = i->files; f; f = f->next) {
+        if (f->flags & TC_OPEN_WRITE)
+            file_fails(f, -TC_E_IO, true);
+    }
+}
+
 /* The names point into the log. */
 static struct ns_operands record_operands(const struct writeback_record *r)
 {
@@ -129,6 +138,8 @@ static void record_lose(struct tc_client *c, const struct writeback_record *r)
         forget(c, i);
         if (changes)
             tell(c, i);
+        if (r->number == i->restricted_by)
+            writers_fail(i);
         if (r->type == MSG_SETATTR && r->ino)
             tell_ancestors(c, inode_get(c, r->ino));
         if (i->making && r->type == MSG_MAKE && r->ino == i->ino)

@@ -275,6 +275,8 @@ static void record_restore(struct tc_client *c, const struct writeback_record *r
     c->link.last_time = MAX(c->link.last_time, r->time);
     if (r->type == MSG_MAKE) {
         make_restore(c, r);
+    } else if (r->type == MSG_SETATTR) { /* The previous mode and owner are unknown. */
+        inode_get(c, r->touched[0])->restricted_by = r->number;
     } else if (r->type == STREAM_OP_END) {
         struct inode *d = inode_get(c, r->ino);
 
