@@ -32,8 +32,14 @@ def stopped(*pids):
             os.kill(pid, signal.SIGCONT)
 
 
+@contextlib.contextmanager
 def storage_stopped(c):
-    return stopped(*(d.proc.pid for name, d in c.daemons.items() if name.startswith('storage')))
+    with contextlib.ExitStack() as stack:
+        for name, daemon in c.daemons.items():
+            if name.startswith('storage'):
+                stack.callback(daemon.signal, signal.SIGCONT)
+                daemon.signal(signal.SIGSTOP)
+        yield
 
 
 @contextlib.contextmanager
@@ -154,7 +160,8 @@ class Transfer(collections.namedtuple('Transfer', 'way source data mapping their
             assert attempts > 0 and self.way not in ('pread', 'preadv'), (self.way, count)
             assert count == -errno.EINTR or (self.way == 'appending' and count > 0), (self.way, count)
         assert self.mapping[:] == self.data, '%s: the mapping lacks the data' % self.way
-        self.mapping.flush()
+        # This is MS_SYNC. mmap.flush() would block the other threads, including the one that resumes the storage nodes.
+        assert libc.msync(ctypes.byref(ctypes.c_char.from_buffer(self.mapping)), ctypes.c_size_t(SIZE), 4) == 0
         assert os.pread(self.theirs, SIZE, 0) == self.data, '%s: the file lacks the data' % self.way  # Promise: direct-read-into-mapping
 
     def read_into_memory(self):
