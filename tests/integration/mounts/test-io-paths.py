@@ -396,12 +396,13 @@ def direct_read_into_mapping(c, near, far):
 
 @suite.case
 def direct_read_during_recalls(c, near, far):
-    """The read must end. Its data may be lost, as docs/reference/known-problems.md says."""
+    """The read must end, and deliver its data although the pages of its buffer are invalidated."""
     write(far.path + '/recalled-source', b'x' * 8 * MIB)
     for n in range(4):
         name = '/recalled%d' % n
         with sparse_mapping(near.path + name, 8 * MIB) as (_, mapping), opened(far.path + name, os.O_WRONLY) as theirs:
             read_directly(near.path + '/recalled-source', mapping, lambda: (os.pwrite(theirs, b'y', 9 * MIB), time.sleep(0.02)), near)
+            assert mapping[:] == b'x' * 8 * MIB
 
 
 @suite.case
