@@ -60,6 +60,7 @@ struct inode_kernel {
     struct size_bounds size;
     struct size_update *size_update;
     uint32_t mode, uid, gid; /* The mode is 0 if these are not certain. */
+    bool unreachable;        /* The last attempt to read or update the size has found no way to the file. */
 
     /* kernel_owner.c */
     bool owner_changing;               /* A change was announced, and no attributes have been seen under a lease since. */

@@ -213,6 +213,7 @@ static void update_ended(void *arg, bool timed_out)
         return;
     if (update_pending(i))
         i->kernel.mode = 0;
+    i->kernel.unreachable = update_pending(i) && !timed_out;
     if (size_bounds_update_ended(&i->kernel.size, timed_out))
         kernel_size_follow(i->c, i);
     i->kernel.size_update = NULL;

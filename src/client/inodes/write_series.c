@@ -47,6 +47,7 @@ static void size_was_read(void *arg, bool known, uint64_t size)
     struct size_history h = size_bounds_history(&call->ino->kernel.size);
 
     p->origin = !known || size == p->at || (h.overtaken && was_replaced(&h, p->at)) ? POSITION_KERNEL : POSITION_CALLER;
+    call->ino->kernel.unreachable = !known;
     if (known)
         size_bounds_observed(&call->ino->kernel.size, p->current, size);
     takeover_save_size(call->ino);
@@ -101,9 +102,12 @@ void series_set_error(struct tc_file *f, int error)
         size_bounds_may_fall(&f->ino->kernel.size, f->series.size_min);
 }
 
-bool series_is_direct(const struct tc_file *f)
+bool series_refuses_extension(const struct tc_file *f)
 {
-    return f->flags & (TC_OPEN_UNCACHED | TC_OPEN_O_DIRECT | FILE_WRITE_FAILED) || f->series.size;
+    bool direct = (f->flags & (TC_OPEN_UNCACHED | TC_OPEN_O_DIRECT)) || f->series.size;
+
+    /* A size that cannot be lowered would make every further attempt look the same. */
+    return (f->flags & FILE_WRITE_FAILED) || (direct && !f->ino->kernel.unreachable);
 }
 
 uint64_t series_undo_size(const struct tc_file *f, uint64_t size)

@@ -51,7 +51,7 @@ void series_writing(struct tc_file *f);
 void series_written(struct tc_file *f, bool displaced);
 /* Records that a direct request has failed with @error. With 0, records that the kernel will no longer try to undo one. */
 void series_set_error(struct tc_file *f, int error);
-/* Whether @f is known to be used in a way that lets the kernel undo a write. */
-bool series_is_direct(const struct tc_file *f);
+/* Whether an unknown caller's truncation through @f to the kernel's size counts as an undo even if it extends the file. */
+bool series_refuses_extension(const struct tc_file *f);
 /* The size nearest to @size that removes only what the series has written. The write lease must be held. */
 uint64_t series_undo_size(const struct tc_file *f, uint64_t size);

@@ -246,8 +246,7 @@ static bool undo_waits(struct setattr_call *s)
     if (lease_need_x(call, i))
         return true;
     if (s->unseen && s->undo_to != i->x->rec->size) {
-        /* To extend the file destroys nothing, and only a descriptor that fcntl() has changed could be undoing a write. */
-        bool harmless = s->undo_to > i->x->rec->size && !series_is_direct(call->file);
+        bool harmless = s->undo_to > i->x->rec->size && !series_refuses_extension(call->file);
 
         if (!harmless && series_position_waits(call, &s->position))
             return true;

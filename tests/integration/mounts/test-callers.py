@@ -17,8 +17,8 @@ import time
 
 import suite
 from callers import run_as, tercet
-from cluster import (BUILD, SANITIZER_REPORTS, Cluster, fails_with, isolate_mounts, need_fuse, need_root, program, read,
-                     skip_part, wait_until, write)
+from cluster import (BUILD, SANITIZER_REPORTS, Cluster, fails_with, isolate_mounts, may_fail_with, need_fuse, need_root, program,
+                     read, skip_part, wait_until, write)
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'together'))
 import ways  # noqa: E402
@@ -346,6 +346,17 @@ def unseen_across_takeover(c, far):
 
 
 @suite.case
+def unseen_extension(c, far):
+    """The daemon cannot lower the kernel's size on a covered mount, but the repeated call must succeed."""
+    mount = c.mounted('other-namespace')
+    with opened(mount.path + '/extended', os.O_WRONLY | os.O_CREAT | os.O_DIRECT) as fd, covered(mount):
+        os.ftruncate(fd, 4 * PAGE)
+        os.truncate(far.path + '/extended', PAGE)
+        wait_until('the truncation is accepted', lambda: not may_fail_with(errno.EIO, os.ftruncate, fd, 4 * PAGE), 60)
+    assert os.path.getsize(far.path + '/extended') == 4 * PAGE
+
+
+@suite.case
 def unseen_overtaken(c, far):
     """An append has taken its offset, and waits for a page of its buffer while the kernel's size is updated."""
     mount, slow = c.mounted('other-namespace'), c.mounted('near')
@@ -473,8 +484,9 @@ def old_kernel(c, far):
     assert blocks(far.path + '/old') == 'bababa'
 
 
-CASES = [exec_beside_changes, blocked_proc, unseen_undo, unseen_append, unseen_across_takeover, unseen_overtaken,
-         unseen_truncate_after_refusal, unseen_ordinary_calls, uring_truncate, programs_of_32_bits, old_kernel, many_groups]
+CASES = [exec_beside_changes, blocked_proc, unseen_undo, unseen_append, unseen_across_takeover, unseen_extension,
+         unseen_overtaken, unseen_truncate_after_refusal, unseen_ordinary_calls, uring_truncate, programs_of_32_bits, old_kernel,
+         many_groups]
 
 
 def main():
