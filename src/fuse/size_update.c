@@ -80,6 +80,7 @@ struct size_probe {
     struct tc_mount *m;
     struct update *update; /* NULL: it has timed out, or this probe has finished */
     atomic_int tid;
+    atomic_int stat; /* /proc/thread-self/stat for PROBE_LOCK: 0 until its thread has started, and -1 if it cannot be opened */
     bool answered; /* the kernel has a directory entry of this name */
     uint64_t keep_below; /* a smaller size than this is left unchanged */
     struct truncation *truncation;
@@ -140,6 +141,8 @@ static void probe_run(struct env_job *j)
     int fd;
 
     atomic_store(&p->tid, gettid());
+    if (p->task == PROBE_LOCK)
+        atomic_store(&p->stat, open("/proc/thread-self/stat", O_RDONLY | O_CLOEXEC));
     /* A lookup needs the root's lock, whose holder may be waiting for the very call that is in question. */
     fd = p->is_dir || p->task != PROBE_REFRESH ? location_open_handle(p->m, p->ino) : -1;
     if (fd < 0 && !p->is_dir)
@@ -224,6 +227,8 @@ static void probe_done(struct env_job *j)
     struct size_probe *p = container_of(j, struct size_probe, job);
     struct update *u = TAKE(p->update);
 
+    if (p->stat > 0)
+        (void)close(p->stat);
     if (p->truncation)
         truncation_end(TAKE(p->truncation));
     if (u && u->report)
@@ -282,7 +287,11 @@ static void update_retry(struct env_timer *t)
 
 static void update_timeout(struct env_timer *t)
 {
-    update_end(container_of(t, struct update, timeout), true);
+    struct update *u = container_of(t, struct update, timeout);
+
+    if (u->task == PROBE_LOCK)
+        LOG_WARN("fuse", "a size update has stopped waiting for a call that holds a lock in the kernel", "ino=%lu", (unsigned long)u->ino);
+    update_end(u, true);
 }
 
 static void update_raised(void *arg, bool certain)
@@ -334,23 +343,43 @@ void size_read(void *arg, uint64_t ino, tc_probe_fn *done, void *done_arg)
     probe_start(query_new(arg, ino, PROBE_READ, done, done_arg));
 }
 
-static bool holds_inode_lock(const struct fop *op)
+static uint32_t opcode_of(const struct fop *op)
 {
     const struct request *q = takeover_mem_find(op->m->keep, op->request, RECORD_REQUEST);
 
-    return q && ((q->opcode == FUSE_WRITE && !op->writeback) || q->opcode == FUSE_SETATTR || q->opcode == FUSE_FALLOCATE);
+    return q ? q->opcode : 0;
 }
 
-/* A call holds the inode's lock from before it reads the size until it ends. One whose request has arrived may be waiting for us. */
+static bool probe_awaits_lock(const struct update *u)
+{
+    const struct size_probe *p = u->m->probes;
+    int stat;
+
+    while (p && p->update != u)
+        p = p->next;
+    stat = p ? atomic_load(&p->stat) : 0;
+    return stat < 0 || (stat > 0 && notify_thread_sleeps(stat));
+}
+
+/*
+ * A call holds the inode's lock from before it reads the size until it ends. One whose request has arrived may be waiting for us.
+ *
+ * A request for the attributes waits for us too, and its caller may hold the lock that blocks the probe: lseek() holds the inode's, and
+ * unlink() the root's. Other callers hold neither, so the wait then ends without success.
+ */
 static void calls_look(struct env_timer *t)
 {
     struct update *u = container_of(t, struct update, retry);
-    const struct fop *op = u->m->ops;
+    bool arrived = false, wants_attr = false;
 
-    while (op && !(op->ino == u->ino && holds_inode_lock(op)))
-        op = op->next;
-    if (op) {
-        TAKE(u->report)(u->arg, true, 0);
+    for (const struct fop *op = u->m->ops; op && !arrived; op = op->next) {
+        uint32_t opcode = op->ino == u->ino ? opcode_of(op) : 0;
+
+        arrived = (opcode == FUSE_WRITE && !op->writeback) || opcode == FUSE_SETATTR || opcode == FUSE_FALLOCATE;
+        wants_attr = wants_attr || opcode == FUSE_GETATTR || op->found == u->ino;
+    }
+    if (arrived || (wants_attr && probe_awaits_lock(u))) {
+        TAKE(u->report)(u->arg, arrived, 0);
         update_end(u, false);
         return;
     }

@@ -40,7 +40,7 @@ class Hosts(Cluster):
         old_proc = ['env', 'LD_PRELOAD=%s/tests/integration/libold-proc.so' % BUILD]
         return {'locking': [*old_proc, 'EXEC_LOCKS=' + self.dir], 'linux-5.10': [*old_proc, 'OLD_RELEASE=5.10.0'],
                 'other-namespace': ['unshare', '--pid', '--fork', '--kill-child'],
-                'no-ptrace': ['setpriv', '--bounding-set=-sys_ptrace']}.get(name, [])
+                'no-ptrace': ['setpriv', '--bounding-set=-sys_ptrace,-dac_read_search']}.get(name, [])
 
     def mounted(self, name):
         path = os.path.join(self.dir, name)
@@ -357,6 +357,21 @@ def unseen_extension(c, far):
 
 
 @suite.case
+def unseen_lock_holders(c, far):
+    """These calls ask for the attributes while they hold the lock of the file or the root, so the size update must not wait for it."""
+    mount = c.mounted('no-ptrace')
+    with opened(mount.path + '/held', os.O_WRONLY | os.O_CREAT) as fd:
+        append(far.path + '/held', 'b')
+        assert os.lseek(fd, 0, os.SEEK_END) == PAGE
+        append(far.path + '/held', 'b')
+        os.setxattr(fd, 'user.name', b'value')
+        append(far.path + '/held', 'b')
+        os.rename(far.path + '/held', far.path + '/held-old')
+        os.unlink(mount.path + '/held-old')
+    assert not mount.said('stopped waiting for a call')
+
+
+@suite.case
 def unseen_overtaken(c, far):
     """An append has taken its offset, and waits for a page of its buffer while the kernel's size is updated."""
     mount, slow = c.mounted('other-namespace'), c.mounted('near')
@@ -484,7 +499,7 @@ def old_kernel(c, far):
     assert blocks(far.path + '/old') == 'bababa'
 
 
-CASES = [exec_beside_changes, blocked_proc, unseen_undo, unseen_append, unseen_across_takeover, unseen_extension,
+CASES = [exec_beside_changes, blocked_proc, unseen_undo, unseen_append, unseen_across_takeover, unseen_extension, unseen_lock_holders,
          unseen_overtaken, unseen_truncate_after_refusal, unseen_ordinary_calls, uring_truncate, programs_of_32_bits, old_kernel,
          many_groups]
 
