@@ -551,6 +551,44 @@ START_TEST(waiting_deletion_fails) /* Promise: disconnected-metadata */
 }
 END_TEST
 
+static void delete_original(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    s->status = a_unlink(a, tc_client_root(a->cl->tc), "f", false);
+    s->replaced = true;
+}
+
+static void make_original(struct actor *a)
+{
+    ck_assert_int_eq(put(a, tc_client_root(a->cl->tc), "f", 'f', true), 0);
+}
+
+/* The deletion is sent, because its directory is not delegated. The leader does not receive it until another operation is lost too. */
+START_TEST(sent_deletion_fails_after_another_loss) /* Promise: disconnected-metadata */
+{
+    struct scene s = {0};
+
+    begin(&s, NONE);
+    actor_new(&s.c->clients[OTHER], make_original, &s);
+    scene_run(&s, 100);
+    s.holds[0] = (struct hold){MSG_UNLINK, WIRE_REQUEST, NULL, UINT64_MAX, 1000};
+    cut_off(&s, "put copy f");
+    actor_new(&s.c->clients[HOLDER], delete_original, &s);
+    ck_assert_int_eq(script_run(&s, OTHER, "excl copy"), 0);
+    reconnect(&s);
+    ck_assert_uint_lt(s.holds[0].times, 1000);
+    ck_assert_int_eq(script_run(&s, HOLDER, "put s/n n"), 0);
+    cut_off(&s, "chmod s/n 600");
+    ck_assert_int_eq(script_run(&s, OTHER, "chmod s/n 640"), 0);
+    reconnect(&s);
+    event_is(&s, "attribute change of /d/s/n");
+    s.holds[0].times = 0;
+    ck_assert(scene_wait(&s, &s.replaced, 10000));
+    ck_assert_int_eq(s.status, -TC_E_FENCED);
+}
+END_TEST
+
 START_TEST(evicted_client_resends_nothing) /* Promise: disconnected-metadata */
 {
     struct scene s = {0};
@@ -626,7 +664,7 @@ int main(void)
                                   contradiction_follows_a_move, published_file_has_its_data, resending_needs_no_storage_node,
                                   moved_file_can_still_be_contradicted, waiting_overwrite_fails, secret_is_lost_with_its_protection,
                                   fsync_waits_for_earlier_operations, loss_is_reported_without_a_lookup,
-                                  secret_is_written_only_under_its_protection};
+                                  secret_is_written_only_under_its_protection, sent_deletion_fails_after_another_loss};
 
     return cases_run("resend", tests, ARRAY_SIZE(tests));
 }

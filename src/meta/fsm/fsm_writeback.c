@@ -364,7 +364,7 @@ static void settle_resumed(struct stream *t, const struct stream_req *req, uint3
     if (t->lost) /* Otherwise the range would include 0, which every request names that follows nothing. */
         t->lost_to = MAX(t->lost_to, req->lost_to);
     if (lost && next >= t->lost_to) {
-        t->lost = next;
+        t->lost = t->lost ? t->lost : next; /* A deletion that follows an earlier loss may still be on its way. */
         t->lost_to = next + 1;
     }
     if (next + lost > t->settled + 1)
