@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "client/inodes/inodes.h"
 #include "client/link/link_internal.h"
 #include "client/writeback/writeback.h"
 #include "common/env/takeover_memory.h"
@@ -353,6 +354,36 @@ START_TEST(published_file_has_its_data)
 }
 END_TEST
 
+static void rewrite_and_publish(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(a_lookup(a, s->ino, "a"), 0);
+    s->n = a->ino;
+    ck_assert_int_eq(a_open(a, s->n, TC_OPEN_WRITE, &s->f), 0);
+    ck_assert_int_eq(a_chmod(a, s->n, 0666), 0);
+    ck_assert_int_eq(a_truncate(a, s->n, 0), 0);
+    ck_assert_int_eq(put(a, s->ino, "a", 'n', false), 0);
+    ck_assert_int_eq(command(a, "mv", (char[]){"a"}, (char[]){"s/n"}), 0);
+}
+
+/* The commit of the truncation is sent behind the rename, before the client knows that it is cut off. */
+START_TEST(earlier_commit_does_not_hold_back_the_data)
+{
+    struct scene s = {0};
+
+    begin(&s, NONE);
+    scene_cut(&s, HOLDER, true, true, true);
+    actor_new(&s.c->clients[HOLDER], rewrite_and_publish, &s);
+    ck_assert_int_eq(script_run(&s, OTHER, "ls; ls s"), 0);
+    ck_assert(inode_find(s.c->clients[HOLDER].tc, s.n)->commit_inflight);
+    script_start(&s, OTHER, "await s/n");
+    reconnect(&s);
+    ck_assert(s.ended);
+    ck_assert_str_eq(run.listing, "n=n:666");
+}
+END_TEST
+
 START_TEST(resending_needs_no_storage_node)
 {
     struct scene s = {0};
@@ -664,7 +695,8 @@ int main(void)
                                   contradiction_follows_a_move, published_file_has_its_data, resending_needs_no_storage_node,
                                   moved_file_can_still_be_contradicted, waiting_overwrite_fails, secret_is_lost_with_its_protection,
                                   fsync_waits_for_earlier_operations, loss_is_reported_without_a_lookup,
-                                  secret_is_written_only_under_its_protection, sent_deletion_fails_after_another_loss};
+                                  secret_is_written_only_under_its_protection, sent_deletion_fails_after_another_loss,
+                                  earlier_commit_does_not_hold_back_the_data};
 
     return cases_run("resend", tests, ARRAY_SIZE(tests));
 }

@@ -79,6 +79,7 @@ struct rpc {
     bool heap_arg;
     bool anywhere;      /* It is sent once, under an ID of its own, to a server that need not be the leader. */
     bool behind_lost;   /* It had to follow an operation that was lost, and must not be applied without that. */
+    bool reordered;     /* It no longer follows all that an earlier transmission did, which may have been refused for that. */
     bool refused;       /* The last reply said to try later, so it is not sent to any server before next_at. */
     bool redirected;    /* the server that it was last sent to has answered that it is not the leader */
     uint64_t behalf;    /* the kernel request that it serves, or 0 */

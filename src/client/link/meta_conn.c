@@ -157,6 +157,12 @@ static void rpc_transmit(struct rpc *r, unsigned member)
         r->next_at = now + RPC_RESEND_NS;
         return;
     }
+    if (r->type == MSG_COMMIT && r->tries > 0 && r->after > l->settled) { /* The log may be waiting for it by now (PROTOCOL 11.9). */
+        const uint64_t after = l->owner->after(l->client, r->type, r->req);
+
+        r->reordered = r->reordered || after < r->after;
+        r->after = MIN(r->after, after);
+    }
     if (r->has_ctx) {
         struct req_ctx *ctx = r->req;
 
@@ -481,7 +487,7 @@ static bool is_transient(int status)
  */
 static bool is_refused_needlessly(const struct rpc *r, int status)
 {
-    return status == -TC_E_FENCED && r->after && !r->behind_lost && TC_RULE(LOSS_ALONE);
+    return status == -TC_E_FENCED && (r->after || r->reordered) && !r->behind_lost && TC_RULE(LOSS_ALONE);
 }
 
 static bool is_truncation(const struct rpc *r)
