@@ -18,7 +18,7 @@
 #include "meta/events/events.h"
 #include "sim/scene.h"
 
-enum { HOLDER, OTHER };
+enum { HOLDER, OTHER, READER };
 enum trouble { NONE, FAILOVER, TAKEOVER, QUOTA, TROUBLES };
 
 #define SETUP "put a a; put b b; put c c; mkdir s; sync"
@@ -101,6 +101,8 @@ static int command_on_inode(struct actor *a, const char *verb, uint64_t ino, cha
 {
     if (!strcmp(verb, "ls"))
         return list(a, ino);
+    if (!strcmp(verb, "stat")) /* The lookup has fetched the attributes. */
+        return 0;
     if (!strcmp(verb, "chmod"))
         return a_chmod(a, ino, (uint32_t)strtoul(arg, NULL, 8));
     if (!strcmp(verb, "truncate"))
@@ -187,12 +189,12 @@ static void take_over(struct scene *s)
     client_boot(&s->c->clients[HOLDER]);
 }
 
-static void begin(struct scene *s, enum trouble trouble)
+static void begin_with(struct scene *s, enum trouble trouble, unsigned clients)
 {
     struct client *holder;
 
     s->behind = true;
-    ck_assert(scene_start(s, 2, NULL));
+    ck_assert(scene_start(s, clients, NULL));
     holder = &s->c->clients[HOLDER];
     client_kill(holder);
     ck_assert_int_eq(takeover_mem_open(-1, &holder->keep), 0);
@@ -203,6 +205,11 @@ static void begin(struct scene *s, enum trouble trouble)
         scene_run(s, 3000);
     }
     ck_assert_int_eq(script_run(s, HOLDER, SETUP), 0);
+}
+
+static void begin(struct scene *s, enum trouble trouble)
+{
+    begin_with(s, trouble, 2);
 }
 
 static void begin_without_write_leases(struct scene *s)
@@ -635,6 +642,36 @@ START_TEST(evicted_client_resends_nothing) /* Promise: disconnected-metadata */
 }
 END_TEST
 
+/* The holder's mkdir needs a delegation of the other client, whose own resent operation is waiting for a slow reader. */
+START_TEST(resending_clients_do_not_wait_for_each_other)
+{
+    struct scene s = {0};
+
+    begin_with(&s, NONE, 3);
+    cut_off(&s, "mkdir s/t; chmod c 600");
+    ck_assert_int_eq(script_run(&s, OTHER, "ls; ls s"), 0);
+    scene_run(&s, 11000); /* The directory can be delegated again. */
+    ck_assert_int_eq(script_run(&s, OTHER, "save b m; excl s/1; excl s/2; excl s/3; excl s/4; excl s/5; sync"), 0);
+    scene_run(&s, 100);
+    scene_cut(&s, OTHER, true, true, true);
+    ck_assert_int_eq(script_run(&s, OTHER, "chmod b 600; mkdir s/u"), 0);
+    ck_assert_int_eq(script_run(&s, READER, "stat b"), 0);
+    s.holds[0] = (struct hold){MSG_RECALL, WIRE_NOTICE, s.c->clients[READER].node, UINT64_MAX, 1000};
+    scene_cut(&s, OTHER, true, true, false);
+    while (s.holds[0].times == 1000)
+        scene_run(&s, 10);
+    scene_cut(&s, HOLDER, true, true, false);
+    scene_run(&s, 1500);
+    s.holds[0].times = 0;
+    reconnect(&s);
+    event_is(&s, "create of /d/s/t");
+    ck_assert_int_eq(script_run(&s, HOLDER, "sync"), -TC_E_IO);
+    ck_assert_int_eq(script_run(&s, OTHER, "sync"), 0);
+    listing_is(&s, "ls", "a=a b=m:600 c=c:600 s/");
+    listing_is(&s, "ls s", "1=- 2=- 3=- 4=- 5=- u/");
+}
+END_TEST
+
 START_TEST(next_session_reports_the_loss)
 {
     struct scene s = {0};
@@ -696,7 +733,7 @@ int main(void)
                                   moved_file_can_still_be_contradicted, waiting_overwrite_fails, secret_is_lost_with_its_protection,
                                   fsync_waits_for_earlier_operations, loss_is_reported_without_a_lookup,
                                   secret_is_written_only_under_its_protection, sent_deletion_fails_after_another_loss,
-                                  earlier_commit_does_not_hold_back_the_data};
+                                  earlier_commit_does_not_hold_back_the_data, resending_clients_do_not_wait_for_each_other};
 
     return cases_run("resend", tests, ARRAY_SIZE(tests));
 }
