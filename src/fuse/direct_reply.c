@@ -97,7 +97,7 @@ static bool is_synchronous(const struct direct_reply *r, const struct pending_re
     struct fuse_in_header h;
 
     memcpy(&h, t->q->raw, sizeof(h));
-    return call->kind == SYSCALL_READ && request_read_in(t->q).offset >= call->offset &&
+    return call->kind == SYSCALL_READ && request_read_in(t->q).offset >= call->offset && !pinned_is_of_earlier_call(r->m, t) &&
            proc_descriptor_inode(r->tid, call->fd) == ino_of(r->m, h.nodeid);
 }
 
@@ -129,8 +129,8 @@ static bool judge_caller(struct direct_reply *r, const struct pending_request *t
     struct range buffer = {0, UINT64_MAX};
     const struct tc_file *f = tc_file_of(r->m->client, request_read_in(t->q).fh);
 
-    /* The thread's other asynchronous READs must arrive before it counts as checked. */
-    if (!synchronous && (call.kind == SYSCALL_RUNNING || has_unread_requests(r->m)) && ++r->waits < WAITS_MAX)
+    /* The thread's other READs must arrive before this one counts as synchronous, or the thread as checked. */
+    if ((call.kind == SYSCALL_RUNNING || has_unread_requests(r->m)) && ++r->waits < WAITS_MAX)
         return false;
     if (synchronous && call.buffer_len > 0)
         buffer = (struct range){call.buffer, call.buffer + call.buffer_len};

@@ -176,6 +176,19 @@ class Transfer(collections.namedtuple('Transfer', 'way source data mapping their
                 assert os.waitpid(child, 0)[1] == 0, self.way
             assert memory[:] == self.data, self.way
 
+    def read_beside_aio(self):
+        """The thread sleeps in a preadv() of the file while its asynchronous read is answered, which must not report the end."""
+        aio, context, event = ways.async_library(), ctypes.c_void_p(), ctypes.create_string_buffer(32)
+        with mmap.mmap(-1, PAGE) as first, mmap.mmap(-1, SIZE) as second:
+            address = ctypes.addressof(ctypes.c_char.from_buffer(first))
+            request = ctypes.create_string_buffer(struct.pack('20xIQQq16x', self.source, address, PAGE, PAGE))  # struct iocb
+            assert aio.io_setup(1, ctypes.byref(context)) == 0
+            assert aio.io_submit(context, 1, ctypes.byref(ctypes.pointer(request))) == 1
+            assert read_once('preadv', self.source, second) == SIZE and second[:] == self.data
+            assert aio.io_getevents(context, 1, 1, event, None) == 1 and aio.io_destroy(context) == 0
+            count, = struct.unpack_from('16xq', event)
+            assert count == -errno.EINTR or (count == PAGE and first[:] == self.data[PAGE:2 * PAGE]), count
+
 
 @contextlib.contextmanager
 def transfer(near, far, way):
@@ -230,6 +243,8 @@ def until_effective(attempt, *args):
 def recall_during_direct_read(c, near, far):
     for way, reader in itertools.product(read_ways(), (Transfer.read_into_mapping, Transfer.read_into_memory)):
         until_effective(invalidated_during, c, near, far, way, reader, Transfer.write_elsewhere)
+    if 'aio' in read_ways():
+        until_effective(invalidated_during, c, near, far, 'aio', Transfer.read_beside_aio, Transfer.write_elsewhere)
 
 
 @suite.case
