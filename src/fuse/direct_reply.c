@@ -25,6 +25,7 @@ struct direct_reply {
     int tid;
     struct shared_mapping *mappings;
     size_t n_mappings;
+    bool has_ring;
     struct env_timer timer; /* repeats the decision */
     unsigned waits;
     uint64_t sent_at;
@@ -91,13 +92,13 @@ static void refuse(struct direct_reply *r, int error)
     r->len = sizeof(out);
 }
 
-/* Whether @t belongs to the read in which its thread sleeps. That thread may also have submitted asynchronous reads before. */
+/* Whether @t belongs to the read in which its thread sleeps. With a ring, that thread may have submitted asynchronous reads before. */
 static bool is_synchronous(const struct direct_reply *r, const struct pending_request *t, const struct system_call *call)
 {
     struct fuse_in_header h;
 
     memcpy(&h, t->q->raw, sizeof(h));
-    return call->kind == SYSCALL_READ && request_read_in(t->q).offset >= call->offset && !pinned_is_of_earlier_call(r->m, t) &&
+    return call->kind == SYSCALL_READ && !r->has_ring && request_read_in(t->q).offset >= call->offset &&
            proc_descriptor_inode(r->tid, call->fd) == ino_of(r->m, h.nodeid);
 }
 
@@ -129,8 +130,8 @@ static bool judge_caller(struct direct_reply *r, const struct pending_request *t
     struct range buffer = {0, UINT64_MAX};
     const struct tc_file *f = tc_file_of(r->m->client, request_read_in(t->q).fh);
 
-    /* The thread's other READs must arrive before this one counts as synchronous, or the thread as checked. */
-    if ((call.kind == SYSCALL_RUNNING || has_unread_requests(r->m)) && ++r->waits < WAITS_MAX)
+    /* The thread's other asynchronous READs must arrive before it counts as checked. */
+    if (!synchronous && (call.kind == SYSCALL_RUNNING || has_unread_requests(r->m)) && ++r->waits < WAITS_MAX)
         return false;
     if (synchronous && call.buffer_len > 0)
         buffer = (struct range){call.buffer, call.buffer + call.buffer_len};
@@ -170,7 +171,7 @@ static void inspect_run(struct env_job *j)
 
     if (!notify_gate_enter())
         return;
-    r->n_mappings = shared_mappings_of(r->tid, r->m->dev, &r->mappings);
+    r->n_mappings = shared_mappings_of(r->tid, r->m->dev, &r->mappings, &r->has_ring);
     notify_gate_leave();
 }
 

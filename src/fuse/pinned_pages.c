@@ -31,19 +31,11 @@ struct pinned_reader {
     uint64_t unmapped_until;
 };
 
-/* The latest direct READs of a thread that are consecutive in one file, as those of a single call are. */
-struct read_series {
-    int tid;
-    uint64_t nodeid, end;
-    uint64_t first; /* the number of its first request */
-};
-
 struct pinned_pages {
     uint64_t serial;
     unsigned removals; /* in progress, of all files */
     struct pinned_file *files;
     struct pinned_reader readers[READERS_MAX]; /* After a collision, a thread starts again from the serial 0. */
-    struct read_series series[READERS_MAX];
 };
 
 static struct pinned_pages *state_of(struct tc_mount *m)
@@ -157,43 +149,10 @@ static bool is_paged_read(const struct request *q)
     return q->opcode == FUSE_READ && !request_is_direct_read(q);
 }
 
-static struct read_series *series_of(const struct tc_mount *m, int tid)
-{
-    return &m->pinned->series[(unsigned)tid % READERS_MAX];
-}
-
-static void series_extend(struct tc_mount *m, const struct pending_request *t)
-{
-    const struct fuse_read_in in = request_read_in(t->q);
-    const bool direct = request_is_direct_read(t->q);
-    struct fuse_in_header h;
-    struct read_series *s;
-
-    if (!direct && !m->pinned)
-        return;
-    (void)state_of(m);
-    s = series_of(m, t->tid);
-    memcpy(&h, t->q->raw, sizeof(h));
-    if (!direct && (s->tid != t->tid || s->nodeid != h.nodeid)) /* This may be a fault in the reader's buffer. */
-        return;
-    if (!direct || s->tid != t->tid || s->nodeid != h.nodeid || s->end != in.offset)
-        *s = (struct read_series){.tid = t->tid, .nodeid = h.nodeid, .first = t->unique};
-    s->end = in.offset + in.size;
-}
-
-bool pinned_is_of_earlier_call(const struct tc_mount *m, const struct pending_request *t)
-{
-    const struct read_series *s = m->pinned ? series_of(m, t->tid) : NULL;
-
-    return s && s->tid == t->tid && t->unique < s->first;
-}
-
 void pinned_request_arrived(struct tc_mount *m, struct pending_request *t)
 {
     struct pinned_reader *r = m->pinned ? reader_of(m, t->tid) : NULL;
 
-    if (t->q->opcode == FUSE_READ)
-        series_extend(m, t);
     if (r && (t->q->opcode == FUSE_OPEN || t->q->opcode == FUSE_CREATE))
         pinned_thread_checked(m, t->tid, true);
     if (!r || r->tid != t->tid)

@@ -32,8 +32,6 @@ void pinned_file_written_back(struct tc_mount *m, uint64_t ino);
 /* A descriptor of @ino has been closed. */
 void pinned_file_released(struct tc_mount *m, uint64_t ino);
 
-/* Whether the thread has made another read call since the one of the direct READ @t, which must then be asynchronous. */
-bool pinned_is_of_earlier_call(const struct tc_mount *m, const struct pending_request *t);
 /* Whether the thread's mappings must be inspected before the direct READ @t is answered. */
 bool pinned_needs_inspection(const struct tc_mount *m, const struct pending_request *t);
 /* Whether pages of @ino that were pinned for @t may have been removed, or may be before a reply that starts now has ended. */

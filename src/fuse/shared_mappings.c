@@ -31,7 +31,7 @@ static bool parse(char *line, const char *dev, struct shared_mapping *out)
     return strcmp(its_dev, dev) == 0;
 }
 
-size_t shared_mappings_of(int tid, const char *dev, struct shared_mapping **out)
+size_t shared_mappings_of(int tid, const char *dev, struct shared_mapping **out, bool *out_has_ring)
 {
     struct shared_mapping mapping;
     char *maps, *rest;
@@ -39,6 +39,7 @@ size_t shared_mappings_of(int tid, const char *dev, struct shared_mapping **out)
 
     *out = NULL;
     (void)proc_read(tid, "maps", &maps);
+    *out_has_ring = strstr(maps, " /[aio]") || strstr(maps, " anon_inode:[io_uring]");
     for (char *line = strtok_r(maps, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
         if (!parse(line, dev, &mapping))
             continue;

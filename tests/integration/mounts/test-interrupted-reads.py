@@ -142,9 +142,11 @@ def read_once(way, fd, buffer):
     return count if count >= 0 else -ctypes.get_errno()
 
 
-def read_ways():
-    """A descriptor that appends bypasses the page cache even without O_DIRECT."""
-    return ['pread', 'preadv', 'appending', *sorted(set(ways.ASYNCHRONOUS) - ways.unavailable())]
+def groups_of_ways():
+    """A descriptor that appends bypasses the page cache even without O_DIRECT. The synchronous ways come first, because the rings of the
+    others stay mapped, and any direct read of this process can then fail with EINTR."""
+    yield ['pread', 'preadv', 'appending']
+    yield sorted(set(ways.ASYNCHRONOUS) - ways.unavailable())
 
 
 class Transfer(collections.namedtuple('Transfer', 'way source data mapping theirs')):
@@ -184,7 +186,8 @@ class Transfer(collections.namedtuple('Transfer', 'way source data mapping their
             request = ctypes.create_string_buffer(struct.pack('20xIQQq16x', self.source, address, PAGE, PAGE))  # struct iocb
             assert aio.io_setup(1, ctypes.byref(context)) == 0
             assert aio.io_submit(context, 1, ctypes.byref(ctypes.pointer(request))) == 1
-            assert read_once('preadv', self.source, second) == SIZE and second[:] == self.data
+            count = read_once('preadv', self.source, second)
+            assert count == -errno.EINTR or (count == SIZE and second[:] == self.data), count
             assert aio.io_getevents(context, 1, 1, event, None) == 1 and aio.io_destroy(context) == 0
             count, = struct.unpack_from('16xq', event)
             assert count == -errno.EINTR or (count == PAGE and first[:] == self.data[PAGE:2 * PAGE]), count
@@ -240,10 +243,10 @@ def until_effective(attempt, *args):
 
 
 @suite.case
-def recall_during_direct_read(c, near, far):
-    for way, reader in itertools.product(read_ways(), (Transfer.read_into_mapping, Transfer.read_into_memory)):
+def recall_during_direct_read(c, near, far, read_ways):
+    for way, reader in itertools.product(read_ways, (Transfer.read_into_mapping, Transfer.read_into_memory)):
         until_effective(invalidated_during, c, near, far, way, reader, Transfer.write_elsewhere)
-    if 'aio' in read_ways():
+    if 'aio' in read_ways:
         until_effective(invalidated_during, c, near, far, 'aio', Transfer.read_beside_aio, Transfer.write_elsewhere)
 
 
@@ -254,9 +257,9 @@ def takeover_during_direct_read(c, near, far):
 
 
 @suite.case
-def direct_reads_beside_writer(c, near, far):
+def direct_reads_beside_writer(c, near, far, read_ways):
     """Pages are also invalidated before the READ arrives, and while it is being answered. An undisturbed read is never refused."""
-    for way in read_ways():
+    for way in read_ways:
         with transfer(near, far, way) as t:
             t.read_into_mapping(attempts=1)
             t.mapping[:] = bytes(SIZE)
@@ -273,11 +276,13 @@ def main():
         near.args[:0] = ['env', 'LD_PRELOAD=%s/tests/integration/libdie-after-reply.so' % BUILD, 'TERCET_DIE=%s/die' % c.dir]
         c.mounts.append(near)
         near.mount()
-        direct_reads_beside_writer(c, near, far)
+        fresh = c.mount('fresh')  # After a takeover, a daemon must assume that any mapping has been written back before.
         late_truncations(c, near, far)
         answered_twice(c, near, far)
-        recall_during_direct_read(c, near, far)
         takeover_during_direct_read(c, near, far)
+        for read_ways in groups_of_ways():
+            recall_during_direct_read(c, near, far, read_ways)
+            direct_reads_beside_writer(c, fresh, far, read_ways)
 
 
 if __name__ == '__main__':
