@@ -555,6 +555,51 @@ START_TEST(secret_is_written_only_under_its_protection) /* Promise: disconnected
 }
 END_TEST
 
+static void extend(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(a_lookup(a, s->ino, "a"), 0);
+    s->n = a->ino;
+    ck_assert_int_eq(a_open(a, s->n, TC_OPEN_WRITE, &s->f), 0);
+    ck_assert_int_eq(a_write(a, s->f, "x", 1, LEN, false), 0);
+}
+
+static void size_by_name(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(a_lookup(a, s->ino, "a"), 0);
+    s->done = a->size;
+}
+
+static void size_by_number(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(a_getattr(a, s->n), 0);
+    s->done = a->size;
+}
+
+/* The request is sent before the client knows of the revocation, and answered before it knows that its write is lost. */
+START_TEST(discarded_write_does_not_show_in_the_size) /* Promise: same-state */
+{
+    for (int by_name = 0; by_name < 2; by_name++) {
+        struct scene s = {0};
+
+        begin(&s, NONE);
+        scene_cut(&s, HOLDER, true, true, true);
+        actor_new(&s.c->clients[HOLDER], extend, &s);
+        ck_assert_int_eq(script_run(&s, OTHER, "save a z"), 0);
+        actor_new(&s.c->clients[HOLDER], by_name ? size_by_name : size_by_number, &s);
+        scene_run(&s, 100);
+        reconnect(&s);
+        ck_assert_uint_eq(s.done, LEN);
+        cluster_free(s.c);
+    }
+}
+END_TEST
+
 /* One commit verifies all the write leases after the outage, and follows the operation that is lost. */
 START_TEST(loss_leaves_other_leases_alone)
 {
@@ -732,8 +777,9 @@ int main(void)
                                   contradiction_follows_a_move, published_file_has_its_data, resending_needs_no_storage_node,
                                   moved_file_can_still_be_contradicted, waiting_overwrite_fails, secret_is_lost_with_its_protection,
                                   fsync_waits_for_earlier_operations, loss_is_reported_without_a_lookup,
-                                  secret_is_written_only_under_its_protection, sent_deletion_fails_after_another_loss,
-                                  earlier_commit_does_not_hold_back_the_data, resending_clients_do_not_wait_for_each_other};
+                                  secret_is_written_only_under_its_protection, discarded_write_does_not_show_in_the_size,
+                                  sent_deletion_fails_after_another_loss, earlier_commit_does_not_hold_back_the_data,
+                                  resending_clients_do_not_wait_for_each_other};
 
     return cases_run("resend", tests, ARRAY_SIZE(tests));
 }

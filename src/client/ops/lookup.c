@@ -158,7 +158,8 @@ static void lookup_done(struct rpc *r, int status, const void *res)
         return;
     }
     i->prefetch.parent = d->ino;
-    entry_finish(l, i);
+    if (!lost_lease_wait(&l->call, i)) /* The attributes would include retained writes, which may still be discarded. */
+        entry_finish(l, i);
 }
 
 static void lookup_tick(struct tc_call *call)
@@ -237,6 +238,8 @@ static void getattr_done(struct rpc *r, int status, const void *res)
         return;
     }
     (void)take_entry(call->c, r, e, false);
+    if (lost_lease_wait(call, i))
+        return;
     if (outside_told(call->c, i) && (i->phase != RECALL_IDLE || i->breaks != g->breaks || !lease_s_ok(call->c, i)))
         getattr_tick(call);
     else
