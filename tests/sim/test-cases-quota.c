@@ -398,6 +398,51 @@ START_TEST(deleted_and_revoked)
 }
 END_TEST
 
+static void delete_and_write(struct actor *a)
+{
+    struct play *p = a->arg;
+    struct tc_file *file;
+
+    ck_assert(actor_ready(a));
+    ck_assert_int_eq(a_unlink(a, p->dir, "closed", false), 0);
+    ck_assert_int_eq(a_make(a, p->dir, "next", S_IFREG | 0644, true), 0);
+    ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &file), 0);
+    p->s.status = a_write(a, file, "x", 1, LIMIT - 1, false);
+    p->s.ended = true;
+}
+
+static bool delete_during_downgrade(struct scene *s, const uint64_t off[RULE_LAYERS])
+{
+    static struct play p = {.size = LIMIT};
+
+    s->c = scene_start(&p.s, 2, off);
+    ck_assert(s->c);
+    actor_new(&s->c->clients[0], set_up, &p);
+    ck_assert(scene_wait(&p.s, &p.s.written, 5000));
+    set_quota(&p);
+    actor_new(&s->c->clients[0], fill_and_close, &p);
+    ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
+    scene_run(&p.s, 3000);
+    actor_new(&s->c->clients[0], overwrite_and_close, &p);
+    ck_assert(scene_wait(&p.s, &p.s.replaced, 5000));
+    p.s.holds[0] = (struct hold){.type = MSG_COMMIT, .kind = WIRE_REQUEST, .ns = 80 * NS_PER_MS, .times = 1};
+    while (p.s.holds[0].times)
+        scene_run(&p.s, 1);
+    scene_run(&p.s, delay_ms);
+    p.s.ended = false;
+    actor_new(&s->c->clients[1], delete_and_write, &p);
+    ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
+    return p.s.status != 0;
+}
+
+/* The idle writer's downgrade crosses the recall, and leaves a read lease about which nobody has asked. */
+START_TEST(deleted_and_downgraded)
+{
+    for (delay_ms = 0; delay_ms < 80; delay_ms += 20)
+        ck_assert_msg(case_outcome(delete_during_downgrade, NULL) == 0, "after %lu ms", delay_ms);
+}
+END_TEST
+
 /* The first write has to wait for the other file's reservation, and the second for the news that it is closed. */
 static void grow_twice(struct actor *a)
 {
@@ -459,7 +504,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {to_the_last_byte, deleted_and_open, deleted_while_cut_off, deleted_and_revoked, refused_twice,
-                                  through_deaths};
+                                  deleted_and_downgraded, through_deaths};
 
     return cases_run("quota", tests, ARRAY_SIZE(tests));
 }

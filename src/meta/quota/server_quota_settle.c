@@ -38,6 +38,7 @@ struct quota_round {
     uint64_t dir;
     struct meta_op *op;     /* waits for the recalls; NULL: no round is running */
     uint64_t began, passed; /* serial numbers: of the last round that began, and of the last that is complete */
+    uint64_t except;        /* the file whose lease it leaves alone, or 0 */
     uint64_t used_at;
     struct quota_round *prev, *next;
 };
@@ -212,8 +213,10 @@ static void sweep_continue(struct meta_op *op, const struct work_budget *budget)
             continue;
         work_count(WORK_ITEMS, RECALL_ITEMS);
         recall_writer(s, op, ino, deleted ? RECALL_ALL : RECALL_DOWNGRADE);
-        if (deleted)
-            ask_open(s, op, ino, LEASE_S | LEASE_O);
+        if (!deleted)
+            continue;
+        ask_open(s, op, ino, LEASE_S | LEASE_O);
+        op->sweeps_again = op->sweeps_again || fsm_lease(s->fsm, ino, &(struct fsm_lease){0});
     }
     if (sweep->next == sweep->n)
         free(TAKE(op->sweep));
@@ -232,6 +235,15 @@ static void recall_below(struct meta_op *op, const uint64_t dirs[SWEEP_DIRS], ui
     memcpy(op->sweep->files, files.items, files.n * sizeof(*files.items));
     free(files.items);
     sweep_continue(op, &budget);
+}
+
+/* A downgrade may have crossed the recall of a deleted file. Once is enough, because whoever takes the write lease again has it open. */
+static bool must_sweep_again(struct meta_op *op)
+{
+    bool again = op->sweeps_again && !op->swept_again;
+
+    op->swept_again = op->swept_again || again;
+    return again;
 }
 
 /* ---- renames, restores and clones ---- */
@@ -337,7 +349,7 @@ bool quota_waits(struct meta_op *op)
     if ((op->type != MSG_RENAME && op->type != MSG_TRASH && op->type != MSG_CLONE && op->type != MSG_VERSIONING) ||
         !fsm_has_quotas(op->s->fsm))
         return false;
-    if (!op->enters) {
+    if (!op->enters || must_sweep_again(op)) {
         op->short_dir = op_short_dir(op);
         if (op->short_dir && !op->credits_asked) { /* The write leases of the files that they cover appear only when the credits end. */
             op->credits_asked = true;
@@ -388,7 +400,11 @@ void quota_round_ready(struct meta_op *op)
     struct quota_round *r = op->arg;
     struct meta_server *s = op->s;
 
-    if (op->sweep)
+    if (!op->sweep && must_sweep_again(op)) {
+        recall_below(op, (const uint64_t[SWEEP_DIRS]){r->dir}, r->except);
+        server_turn(s);
+    }
+    if (op->sweep || op->lease.waits)
         return;
     if (!release(s, r->dir)) /* A revoked lease is no answer, so its holder must be asked in another round. */
         r->began = r->passed;
@@ -403,6 +419,7 @@ static void round_begin(struct meta_server *s, struct quota_round *r, uint64_t e
     r->op->type = CMD_QUOTA_RELEASE;
     r->op->arg = r;
     r->began = ++s->serial;
+    r->except = except;
     credits_recall(s, r->op, r->dir);
     recall_below(r->op, (const uint64_t[SWEEP_DIRS]){r->dir}, except);
     if (r->op->lease.waits || r->op->sweep)

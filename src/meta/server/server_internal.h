@@ -118,6 +118,8 @@ struct meta_op {
     bool credits_asked; /* the credits in a quota that is too small have been recalled */
     bool enters;        /* it was checked against the quotas that it enters (server_quota_settle.c) ... */
     uint64_t short_dir; /* ... and waits until this one is settled ... */
+    bool sweeps_again;  /* A deleted file had a writer, which may keep a read lease without having been asked. */
+    bool swept_again;
     bool undecided;     /* ... for which not a recall is missing, but a client's list of leases */
     struct quota_sweep *sweep; /* the files whose leases it has yet to recall for a quota; one allocation, or NULL */
     uint64_t inos[LEASE_OP_INOS]; /* what its names resolved to */
