@@ -511,9 +511,11 @@ def stores_across_takeover(c, near, far):
         assert os.lseek(fd, len(mapping) - 1, os.SEEK_DATA) == len(mapping) - 1
 
 
-CASES = [failed_writes, bad_buffer, overwrite_beside_append, permissions_of_growing_file, moved_mount, detached_mount, bound_mount,
+# The first case must precede all asynchronous I/O, because a process with a ring gets EINTR for as long as the recalls continue.
+CASES = [direct_read_during_recalls,
+         failed_writes, bad_buffer, overwrite_beside_append, permissions_of_growing_file, moved_mount, detached_mount, bound_mount,
          slow_followers, mapping_follows_fstat, stores_to_one_page, stores_under_concurrent_locks, mapped_after_locking,
-         locks_beyond_the_end, direct_read_into_mapping, direct_read_during_recalls, direct_read_during_msync, writeback_keeps_pages,
+         locks_beyond_the_end, direct_read_into_mapping, direct_read_during_msync, writeback_keeps_pages,
          stores_without_path, writeback_beside_stalled_read, stores_across_takeover]
 
 
