@@ -92,13 +92,13 @@ static void refuse(struct direct_reply *r, int error)
     r->len = sizeof(out);
 }
 
-/* Whether @t belongs to the read in which its thread sleeps. With a ring, that thread may have submitted asynchronous reads before. */
+/* Whether @t belongs to the read in which its thread sleeps. That thread may also have submitted asynchronous reads before. */
 static bool is_synchronous(const struct direct_reply *r, const struct pending_request *t, const struct system_call *call)
 {
     struct fuse_in_header h;
 
     memcpy(&h, t->q->raw, sizeof(h));
-    return call->kind == SYSCALL_READ && !r->has_ring && request_read_in(t->q).offset >= call->offset &&
+    return call->kind == SYSCALL_READ && request_read_in(t->q).offset >= call->offset &&
            proc_descriptor_inode(r->tid, call->fd) == ino_of(r->m, h.nodeid);
 }
 
@@ -135,10 +135,12 @@ static bool judge_caller(struct direct_reply *r, const struct pending_request *t
         return false;
     if (synchronous && call.buffer_len > 0)
         buffer = (struct range){call.buffer, call.buffer + call.buffer_len};
-    continues = synchronous && f && !file_direct(f);
+    continues = synchronous && !r->has_ring && f && !file_direct(f);
     for (const struct shared_mapping *map = r->mappings; map < r->mappings + r->n_mappings; map++) {
         if (map->end <= buffer.start || map->start >= buffer.end || !pinned_may_be_lost(r->m, t, map->ino))
             continue;
+        if (!continues && buffer.end == UINT64_MAX) /* An unknown buffer is nearly always ordinary memory, so the read must not fail. */
+            break;
         refuse(r, continues ? 0 : EINTR);
         if (!continues)
             pinned_expect_retry(r->m, map->ino);

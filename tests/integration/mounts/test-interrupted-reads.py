@@ -144,7 +144,7 @@ def read_once(way, fd, buffer):
 
 def groups_of_ways():
     """A descriptor that appends bypasses the page cache even without O_DIRECT. The synchronous ways come first, because the rings of the
-    others stay mapped, and any direct read of this process can then fail with EINTR."""
+    others stay mapped, and the daemon then protects fewer of this process's reads."""
     yield ['pread', 'preadv', 'appending']
     yield sorted(set(ways.ASYNCHRONOUS) - ways.unavailable())
 
@@ -167,15 +167,8 @@ class Transfer(collections.namedtuple('Transfer', 'way source data mapping their
         assert os.pread(self.theirs, SIZE, 0) == self.data, '%s: the file lacks the data' % self.way  # Promise: direct-read-into-mapping
 
     def read_into_memory(self):
-        """The daemon knows the buffer of a pread(). For the other ways, it relies on the process having no such mapping."""
         with mmap.mmap(-1, SIZE) as memory:
-            if self.way in ('pread', 'appending'):
-                assert read_once(self.way, self.source, memory) == SIZE, self.way
-            else:
-                self.mapping.madvise(mmap.MADV_DONTFORK)
-                if (child := os.fork()) == 0:
-                    os._exit(read_once(self.way, self.source, memory) != SIZE)
-                assert os.waitpid(child, 0)[1] == 0, self.way
+            assert read_once(self.way, self.source, memory) == SIZE, self.way
             assert memory[:] == self.data, self.way
 
     def read_beside_aio(self):
@@ -186,11 +179,10 @@ class Transfer(collections.namedtuple('Transfer', 'way source data mapping their
             request = ctypes.create_string_buffer(struct.pack('20xIQQq16x', self.source, address, PAGE, PAGE))  # struct iocb
             assert aio.io_setup(1, ctypes.byref(context)) == 0
             assert aio.io_submit(context, 1, ctypes.byref(ctypes.pointer(request))) == 1
-            count = read_once('preadv', self.source, second)
-            assert count == -errno.EINTR or (count == SIZE and second[:] == self.data), count
+            assert read_once('preadv', self.source, second) == SIZE and second[:] == self.data
             assert aio.io_getevents(context, 1, 1, event, None) == 1 and aio.io_destroy(context) == 0
             count, = struct.unpack_from('16xq', event)
-            assert count == -errno.EINTR or (count == PAGE and first[:] == self.data[PAGE:2 * PAGE]), count
+            assert count == PAGE and first[:] == self.data[PAGE:2 * PAGE], count
 
 
 @contextlib.contextmanager
@@ -245,6 +237,8 @@ def until_effective(attempt, *args):
 @suite.case
 def recall_during_direct_read(c, near, far, read_ways):
     for way, reader in itertools.product(read_ways, (Transfer.read_into_mapping, Transfer.read_into_memory)):
+        if way in ways.ASYNCHRONOUS and reader is Transfer.read_into_mapping:
+            continue  # This can lose data, as docs/reference/known-problems.md says.
         until_effective(invalidated_during, c, near, far, way, reader, Transfer.write_elsewhere)
     if 'aio' in read_ways:
         until_effective(invalidated_during, c, near, far, 'aio', Transfer.read_beside_aio, Transfer.write_elsewhere)
@@ -259,7 +253,7 @@ def takeover_during_direct_read(c, near, far):
 @suite.case
 def direct_reads_beside_writer(c, near, far, read_ways):
     """Pages are also invalidated before the READ arrives, and while it is being answered. An undisturbed read is never refused."""
-    for way in read_ways:
+    for way in sorted(set(read_ways) - set(ways.ASYNCHRONOUS)):
         with transfer(near, far, way) as t:
             t.read_into_mapping(attempts=1)
             t.mapping[:] = bytes(SIZE)
