@@ -130,17 +130,20 @@ static void run(struct play *p, uint64_t ms)
     }
 }
 
-static void set_quota(struct play *p)
+/* Starts a cluster that has a directory with a quota. */
+static void start(struct play *p, unsigned clients, const uint64_t off[RULE_LAYERS])
 {
-    struct quota_req req = {.dir = p->dir, .mask = QUOTA_BYTES, .bytes = LIMIT};
     struct fsm_quota q;
 
+    ck_assert(scene_start(&p->s, clients, off));
+    actor_new(&p->s.c->clients[0], set_up, p);
+    ck_assert(scene_wait(&p->s, &p->s.written, 5000));
     for (unsigned i = 0; i < 100; i++) {
         struct member *m = cluster_leader(p->s.c);
 
         if (m && fsm_quota_of(meta_server_fsm(m->server), p->dir, &q))
             break;
-        cluster_say_quota(p->s.c, &req);
+        cluster_say_quota(p->s.c, &(struct quota_req){.dir = p->dir, .mask = QUOTA_BYTES, .bytes = LIMIT});
         scene_run(&p->s, 100);
     }
     ck_assert(look(p, &q));
@@ -182,10 +185,7 @@ static void play(struct play *p, const uint64_t off[RULE_LAYERS], unsigned strik
     struct filler *last = &p->fillers[0];
     struct fsm_quota q = {0};
 
-    ck_assert(scene_start(&p->s, FILLERS, off));
-    actor_new(&p->s.c->clients[0], set_up, p);
-    ck_assert(scene_wait(&p->s, &p->s.written, 5000));
-    set_quota(p);
+    start(p, FILLERS, off);
     for (unsigned i = 0; i < FILLERS; i++) {
         p->fillers[i].p = p;
         actor_new(&p->s.c->clients[i], fill, &p->fillers[i]);
@@ -262,10 +262,7 @@ START_TEST(deleted_and_open)
     struct member *leader;
     struct fsm_quota q;
 
-    ck_assert(scene_start(&p.s, 2, NULL));
-    actor_new(&p.s.c->clients[0], set_up, &p);
-    ck_assert(scene_wait(&p.s, &p.s.written, 5000));
-    set_quota(&p);
+    start(&p, 2, NULL);
     actor_new(&p.s.c->clients[0], hold_deleted, &p);
     ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
     ck_assert(is_full(&p));
@@ -295,6 +292,14 @@ static void fill_and_close(struct actor *a)
     p->s.ended = true;
 }
 
+static void start_with_file(struct play *p, const uint64_t off[RULE_LAYERS])
+{
+    start(p, 2, off);
+    actor_new(&p->s.c->clients[0], fill_and_close, p);
+    ck_assert(scene_wait(&p->s, &p->s.ended, 60000));
+    p->s.ended = false;
+}
+
 static void delete_and_put_byte(struct actor *a)
 {
     const struct filler *f = a->arg;
@@ -308,15 +313,9 @@ START_TEST(deleted_while_cut_off)
 {
     static struct play p;
 
-    ck_assert(scene_start(&p.s, 2, NULL));
-    actor_new(&p.s.c->clients[0], set_up, &p);
-    ck_assert(scene_wait(&p.s, &p.s.written, 5000));
-    set_quota(&p);
     p.size = LIMIT;
-    actor_new(&p.s.c->clients[0], fill_and_close, &p);
-    ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
+    start_with_file(&p, NULL);
     scene_cut(&p.s, 0, true, true, true);
-    p.s.ended = false;
     p.fillers[1].p = &p;
     actor_new(&p.s.c->clients[1], delete_and_put_byte, &p.fillers[1]);
     scene_run(&p.s, 3000);
@@ -339,6 +338,16 @@ static void overwrite_and_close(struct actor *a)
     ck_assert_int_eq(a_fsync(a, file), 0);
     a_release(a, file, a->cl->kills);
     p->s.replaced = true;
+}
+
+/* The first client has closed a file whose size is committed, and still has its write lease. */
+static struct cluster *start_with_idle_writer(struct play *p, const uint64_t off[RULE_LAYERS])
+{
+    start_with_file(p, off);
+    scene_run(&p->s, 3000); /* The idle lease ends, which commits the size. */
+    actor_new(&p->s.c->clients[0], overwrite_and_close, p);
+    ck_assert(scene_wait(&p->s, &p->s.replaced, 5000));
+    return p->s.c;
 }
 
 /* It creates its file before the cut, so that the other client is asked for nothing but its write lease afterwards. */
@@ -369,18 +378,8 @@ static bool delete_before_revocation(struct scene *s, const uint64_t off[RULE_LA
 {
     static struct play p = {.s.ttl_ms = 10000, .size = LIMIT};
 
-    s->c = scene_start(&p.s, 2, off);
-    ck_assert(s->c);
-    actor_new(&s->c->clients[0], set_up, &p);
-    ck_assert(scene_wait(&p.s, &p.s.written, 5000));
-    set_quota(&p);
-    actor_new(&s->c->clients[0], fill_and_close, &p);
-    ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
-    scene_run(&p.s, 3000); /* The idle lease ends, which commits the size. */
-    actor_new(&s->c->clients[0], overwrite_and_close, &p);
-    ck_assert(scene_wait(&p.s, &p.s.replaced, 5000));
+    s->c = start_with_idle_writer(&p, off);
     scene_run(&p.s, delay_ms);
-    p.s.ended = false;
     actor_new(&s->c->clients[1], delete_cut_and_write, &p);
     ck_assert(cluster_run(s->c, sim_now(s->c->s) + (10 * NS_PER_S), has_revoked));
     scene_cut(&p.s, 0, true, true, !returns);
@@ -415,21 +414,11 @@ static bool delete_during_downgrade(struct scene *s, const uint64_t off[RULE_LAY
 {
     static struct play p = {.size = LIMIT};
 
-    s->c = scene_start(&p.s, 2, off);
-    ck_assert(s->c);
-    actor_new(&s->c->clients[0], set_up, &p);
-    ck_assert(scene_wait(&p.s, &p.s.written, 5000));
-    set_quota(&p);
-    actor_new(&s->c->clients[0], fill_and_close, &p);
-    ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
-    scene_run(&p.s, 3000);
-    actor_new(&s->c->clients[0], overwrite_and_close, &p);
-    ck_assert(scene_wait(&p.s, &p.s.replaced, 5000));
+    s->c = start_with_idle_writer(&p, off);
     p.s.holds[0] = (struct hold){.type = MSG_COMMIT, .kind = WIRE_REQUEST, .ns = 80 * NS_PER_MS, .times = 1};
     while (p.s.holds[0].times)
         scene_run(&p.s, 1);
     scene_run(&p.s, delay_ms);
-    p.s.ended = false;
     actor_new(&s->c->clients[1], delete_and_write, &p);
     ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
     return p.s.status != 0;
@@ -466,13 +455,7 @@ START_TEST(refused_twice)
 {
     static struct play p = {.size = LIMIT / 2};
 
-    ck_assert(scene_start(&p.s, 2, NULL));
-    actor_new(&p.s.c->clients[0], set_up, &p);
-    ck_assert(scene_wait(&p.s, &p.s.written, 5000));
-    set_quota(&p);
-    actor_new(&p.s.c->clients[0], fill_and_close, &p);
-    ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
-    p.s.ended = false;
+    start_with_file(&p, NULL);
     actor_new(&p.s.c->clients[1], grow_twice, &p);
     ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
 }
