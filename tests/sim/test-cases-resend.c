@@ -615,8 +615,8 @@ START_TEST(loss_leaves_other_leases_alone)
 }
 END_TEST
 
-/* A deletion that the client has sent to the leader must not be applied without the copy before it. */
-START_TEST(waiting_deletion_fails) /* Promise: disconnected-metadata */
+/* A deletion that begins while the outcome of the copy before it is unknown waits in the client, and then reports the loss. */
+START_TEST(unsent_deletion_fails) /* Promise: disconnected-metadata */
 {
     struct scene s = {0};
 
@@ -629,7 +629,7 @@ START_TEST(waiting_deletion_fails) /* Promise: disconnected-metadata */
     scene_run(&s, 2000);
     s.holds[0].times = 0;
     ck_assert(scene_wait(&s, &s.ended, 10000));
-    ck_assert_int_lt(run.status, 0);
+    ck_assert_int_eq(run.status, -TC_E_IO);
     listing_is(&s, "ls", "a=a b=b c=c copy=- s/");
 }
 END_TEST
@@ -647,7 +647,40 @@ static void make_original(struct actor *a)
     ck_assert_int_eq(put(a, tc_client_root(a->cl->tc), "f", 'f', true), 0);
 }
 
-/* The deletion is sent, because its directory is not delegated. The leader does not receive it until another operation is lost too. */
+static void find_original(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(a_lookup(a, tc_client_root(a->cl->tc), "f"), 0);
+    s->written = true;
+}
+
+/* The deletion is sent, because its directory is not delegated. It waits at the leader, and must not be applied without the copy. */
+START_TEST(waiting_deletion_fails) /* Promise: disconnected-metadata */
+{
+    struct scene s = {0};
+
+    begin(&s, NONE);
+    actor_new(&s.c->clients[OTHER], make_original, &s);
+    scene_run(&s, 100);
+    cut_off(&s, "put copy f");
+    actor_new(&s.c->clients[HOLDER], delete_original, &s);
+    ck_assert_int_eq(script_run(&s, OTHER, "excl copy"), 0);
+    s.holds[0] = (struct hold){MSG_STREAM, WIRE_REQUEST, NULL, UINT64_MAX, 1000};
+    s.holds[1] = (struct hold){MSG_UNLINK, WIRE_REQUEST, cluster_leader(s.c)->node, 0, 1000};
+    scene_cut(&s, HOLDER, true, true, false);
+    scene_run(&s, 2000);
+    ck_assert_uint_lt(s.holds[1].times, 1000);
+    ck_assert(!s.replaced);
+    s.holds[0].times = 0;
+    ck_assert(scene_wait(&s, &s.replaced, 10000));
+    ck_assert_int_eq(s.status, -TC_E_FENCED);
+    actor_new(&s.c->clients[OTHER], find_original, &s);
+    ck_assert(scene_wait(&s, &s.written, 10000));
+}
+END_TEST
+
+/* The leader does not receive the deletion until another operation is lost too. */
 START_TEST(sent_deletion_fails_after_another_loss) /* Promise: disconnected-metadata */
 {
     struct scene s = {0};
@@ -779,7 +812,7 @@ int main(void)
                                   fsync_waits_for_earlier_operations, loss_is_reported_without_a_lookup,
                                   secret_is_written_only_under_its_protection, discarded_write_does_not_show_in_the_size,
                                   sent_deletion_fails_after_another_loss, earlier_commit_does_not_hold_back_the_data,
-                                  resending_clients_do_not_wait_for_each_other};
+                                  resending_clients_do_not_wait_for_each_other, unsent_deletion_fails};
 
     return cases_run("resend", tests, ARRAY_SIZE(tests));
 }
