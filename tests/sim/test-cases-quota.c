@@ -29,7 +29,8 @@ struct play {
     struct scene s;
     struct filler fillers[FILLERS];
     uint64_t dir;
-    uint64_t size; /* of the file that fill_and_close() makes */
+    uint64_t limit; /* 0: LIMIT */
+    uint64_t size;  /* of the file that fill_and_close() makes */
     const char *failed;
 };
 
@@ -114,7 +115,7 @@ static bool look(struct play *p, struct fsm_quota *q)
 
     if (!m || !m->server || !fsm_quota_of(meta_server_fsm(m->server), p->dir, q))
         return false;
-    ck_assert_msg(q->used.bytes + q->deleted + q->reserved <= LIMIT, "%llu bytes are used, and %llu reserved",
+    ck_assert_msg(q->used.bytes + q->deleted + q->reserved <= p->limit, "%llu bytes are used, and %llu reserved",
                   (unsigned long long)(q->used.bytes + q->deleted), (unsigned long long)q->reserved);
     return true;
 }
@@ -135,6 +136,7 @@ static void start(struct play *p, unsigned clients, const uint64_t off[RULE_LAYE
 {
     struct fsm_quota q;
 
+    p->limit = p->limit ? p->limit : LIMIT;
     ck_assert(scene_start(&p->s, clients, off));
     actor_new(&p->s.c->clients[0], set_up, p);
     ck_assert(scene_wait(&p->s, &p->s.written, 5000));
@@ -143,7 +145,7 @@ static void start(struct play *p, unsigned clients, const uint64_t off[RULE_LAYE
 
         if (m && fsm_quota_of(meta_server_fsm(m->server), p->dir, &q))
             break;
-        cluster_say_quota(p->s.c, &(struct quota_req){.dir = p->dir, .mask = QUOTA_BYTES, .bytes = LIMIT});
+        cluster_say_quota(p->s.c, &(struct quota_req){.dir = p->dir, .mask = QUOTA_BYTES, .bytes = p->limit});
         scene_run(&p->s, 100);
     }
     ck_assert(look(p, &q));
@@ -285,6 +287,7 @@ static void fill_and_close(struct actor *a)
     struct tc_file *file;
 
     ck_assert_int_eq(a_make(a, p->dir, "closed", S_IFREG | 0644, true), 0);
+    p->s.ino = a->ino;
     ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &file), 0);
     ck_assert_int_eq(a_write(a, file, "x", 1, p->size - 1, false), 0);
     ck_assert_int_eq(a_fsync(a, file), 0);
@@ -461,6 +464,64 @@ START_TEST(refused_twice)
 }
 END_TEST
 
+/* The client does not have the other file's name cached, so its unlink cannot say that the file is closed. */
+static void grow_after_deletion(struct actor *a)
+{
+    struct play *p = a->arg;
+    struct tc_file *file, *other;
+
+    ck_assert_int_eq(a_make(a, p->dir, "growing", S_IFREG | 0644, true), 0);
+    ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &file), 0);
+    ck_assert_int_eq(a_write(a, file, "x", 1, p->limit - (3 * p->size), false), 0);
+    ck_assert_int_eq(a_fsync(a, file), 0);
+    actor_sleep(a, 100 * NS_PER_MS);
+    ck_assert_int_eq(a_open(a, p->s.ino, TC_OPEN_READ, &other), 0);
+    a_release(a, other, a->cl->kills);
+    ck_assert_int_eq(a_unlink(a, p->dir, "closed", false), 0);
+    ck_assert_int_eq(a_write(a, file, "x", 1, p->limit - 1, false), 0);
+    p->s.ended = true;
+}
+
+/* A client that flushes a large file asks for 16 MiB more, and does not retry. That round of recalls does not count for a later write. */
+START_TEST(refused_ahead_of_need)
+{
+    static struct play p = {.limit = 96 << 20, .size = 4 << 20};
+
+    start_with_file(&p, NULL);
+    actor_new(&p.s.c->clients[1], grow_after_deletion, &p);
+    ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
+}
+END_TEST
+
+static void write_past_limit(struct actor *a)
+{
+    struct play *p = a->arg;
+    struct tc_file *file;
+
+    ck_assert_int_eq(a_make(a, p->dir, "shared", S_IFREG | 0644, false), 0);
+    ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &file), 0);
+    ck_assert_int_eq(a_write(a, file, "x", 1, ++p->s.n, false), -TC_E_DQUOT);
+    p->s.ended = ++p->s.done == FILLERS;
+}
+
+/* Concurrent writes to one file ask for different sizes in turn. They must not restart each other's rounds until they time out. */
+START_TEST(refused_together)
+{
+    static struct play p = {.s.n = LIMIT};
+
+    start(&p, 2, NULL);
+    actor_new(&p.s.c->clients[0], hold_deleted, &p);
+    ck_assert(scene_wait(&p.s, &p.s.ended, 60000));
+    p.s.ended = false;
+    p.s.holds[0] = (struct hold){.type = MSG_RECALL_ACK, .kind = WIRE_REQUEST, .ns = 200 * NS_PER_MS, .times = 1000};
+    for (unsigned i = 0; i < FILLERS; i++) {
+        actor_new(&p.s.c->clients[1], write_past_limit, &p);
+        scene_run(&p.s, 35);
+    }
+    ck_assert(scene_wait(&p.s, &p.s.ended, 10000));
+}
+END_TEST
+
 static uint64_t seed;
 
 static bool random_deaths(struct scene *s, const uint64_t off[RULE_LAYERS])
@@ -487,7 +548,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {to_the_last_byte, deleted_and_open, deleted_while_cut_off, deleted_and_revoked, refused_twice,
-                                  deleted_and_downgraded, through_deaths};
+                                  deleted_and_downgraded, refused_ahead_of_need, refused_together, through_deaths};
 
     return cases_run("quota", tests, ARRAY_SIZE(tests));
 }

@@ -7,7 +7,7 @@
  * leases below the quota, asks who still has the deleted files open, and releases those that nobody has.
  *
  * A rename, restore or clone waits for that before it is proposed. A commit must never wait, so a writer is told to try again until a round
- * of recalls that began after its first refusal is complete.
+ * of recalls that began after the first refusal of the same size is complete.
  *
  * Deleted files are also checked and released in the background, several times a second. quota_closed() tells an unlink or a rename that
  * nobody has its victim open, so that the file never counts as deleted. This file also creates and frees the leader's quota state.
@@ -26,6 +26,7 @@
 #define LOOKED_MAX ((uint32_t)WORK_BUDGET / WORK_ROW_UNITS) /* deleted files that one tick examines */
 #define RECALL_ITEMS 3U /* A recall visits the file and its holder, and is an item itself. */
 #define SWEEP_DIRS 3U   /* the quota, and what a rename moves and replaces */
+#define WANTS_MAX 32U   /* concurrent writes to one file whose retries are recognized */
 
 /* The files that were charged anywhere when an operation began to settle a quota. Their leases are recalled one work budget at a time. */
 struct quota_sweep {
@@ -45,8 +46,10 @@ struct quota_round {
 
 struct quota_writer {
     uint64_t ino, dir;
-    uint64_t since; /* the serial number of its first refusal */
-    uint64_t want;  /* the size that it was last refused, or 0 */
+    uint64_t since;            /* the serial number of the first refusal of its latest request */
+    uint64_t want;             /* the size that it was last refused, or 0 */
+    uint64_t wants[WANTS_MAX]; /* a ring of all the sizes that it was refused */
+    unsigned n_wants;
     uint64_t used_at;
     bool all_open; /* At its last refusal, some client had a lease on each deleted file, so a round could ask about it. */
     bool settled;
@@ -466,6 +469,21 @@ void quota_full(struct meta_server *s, uint64_t ino, uint64_t dir, bool only_res
     w->settled = r->passed > w->since && w->all_open;
 }
 
+/* Only a retry may be refused because of an earlier round. Space may have been freed between that round and a request for another size. */
+static void writer_asks(struct meta_server *s, struct quota_writer *w, uint64_t want)
+{
+    w->want = want;
+    for (unsigned i = 0; i < WANTS_MAX; i++) {
+        if (w->wants[i] == want)
+            return;
+    }
+    if (w->n_wants > 0) { /* For the first request, quota_full() has just done this. */
+        w->since = ++s->serial;
+        w->settled = false;
+    }
+    w->wants[w->n_wants++ % WANTS_MAX] = want;
+}
+
 void quota_answer(struct meta_server *s, uint64_t want, struct commit_result *res)
 {
     struct quota_writer *w = res->status == 0 ? writer_find(s->lead, res->ino) : NULL;
@@ -477,7 +495,7 @@ void quota_answer(struct meta_server *s, uint64_t want, struct commit_result *re
     }
     if (!w || !want)
         return;
-    w->want = want;
+    writer_asks(s, w, want);
     fits = fsm_quota_fits(s->fsm, res->ino);
     res->full = w->settled && want > fits;
     res->fits = res->full ? fits : 0;
