@@ -6,6 +6,9 @@
  *
  * An id is never used again: a word that was on its way for seconds is about a member that is no more.
  */
+#include <string.h>
+
+#include "client/inodes/inodes.h"
 #include "meta/replica/replica.h"
 #include "sim/nemesis_int.h"
 
@@ -61,8 +64,33 @@ static void begin_add(struct nemesis *n, struct member *m)
     cluster_log(n->c, "operator: member %u is to be added", m->id);
 }
 
+static bool knows_another_server(const struct cluster *c, const struct link *l, const struct member *except)
+{
+    for (const struct member *m = c->members; m < c->members + c->n_members; m++) {
+        for (unsigned i = 0; m->in && m != except && i < l->n_members; i++) {
+            if (strcmp(l->members[i].endpoint, m->endpoint) == 0)
+                return true;
+        }
+    }
+    return false;
+}
+
+/* A client that has never heard of a storage node has nobody else to ask for the new servers (PROTOCOL 2.6). */
+static bool would_strand_client(const struct cluster *c, const struct member *m)
+{
+    for (const struct client *cl = c->clients; cl < c->clients + c->opt.n_client; cl++) {
+        if (cl->tc && !cl->tc->link.map->n_stores && !knows_another_server(c, &cl->tc->link, m))
+            return true;
+    }
+    return false;
+}
+
 static void begin_remove(struct nemesis *n, struct member *m, bool replace)
 {
+    if (would_strand_client(n->c, m)) {
+        cluster_log(n->c, "operator: member %u stays, because a client knows no other address", m->id);
+        return;
+    }
     n->group.m = m;
     n->group.step = GROUP_REMOVE;
     n->group.replace = replace;
