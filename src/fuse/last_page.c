@@ -31,15 +31,13 @@ void last_page_passed(struct tc_mount *m, int tid)
 static bool has_passed(struct page_reader *r, uint64_t now)
 {
     uint64_t before = r->cpu_ns, blocked = proc_blocked_count();
-    char state = proc_state(r->tid), *times;
+    char state = proc_state(r->tid);
 
     if (state == '?')
         return blocked == proc_blocked_count() && now >= r->read_at + UNSEEN_NS;
     if (state != 'R') /* Nothing holds the page's lock any more, so a thread that still waited for it would have been woken. */
         return true;
-    if (proc_read(r->tid, "schedstat", &times) == PROC_OK)
-        r->cpu_ns = strtoull(times, NULL, 10);
-    free(times);
+    r->cpu_ns = proc_cpu_time(r->tid);
     return before && r->cpu_ns > before;
 }
 

@@ -10,6 +10,7 @@
  */
 #include "fuse/proc.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -316,6 +317,51 @@ char proc_state(int tid)
         state = *letter;
     free(status);
     return state;
+}
+
+uint64_t proc_cpu_time(int tid)
+{
+    uint64_t ns;
+    char *times;
+
+    (void)proc_read(tid, "schedstat", &times);
+    ns = strtoull(times, NULL, 10);
+    free(times);
+    return ns;
+}
+
+int proc_process(int tid)
+{
+    const char *number;
+    char *status;
+    int pid;
+
+    (void)proc_read(tid, "status", &status);
+    number = field(status, "\nTgid:");
+    pid = number ? (int)strtol(number, NULL, 10) : -1;
+    free(status);
+    return pid;
+}
+
+size_t proc_threads(int tid, int **out)
+{
+    int fd = proc_open(tid, "task", O_RDONLY | O_DIRECTORY);
+    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
+    size_t n = 0;
+
+    ASSERT(!is_loop);
+    *out = NULL;
+    for (const struct dirent *entry; dir && (entry = readdir(dir));) {
+        if (entry->d_name[0] == '.')
+            continue;
+        *out = tc_realloc(*out, (n + 1) * sizeof(**out));
+        (*out)[n++] = (int)strtol(entry->d_name, NULL, 10);
+    }
+    if (dir)
+        (void)closedir(dir);
+    else if (fd >= 0)
+        (void)close(fd);
+    return n;
 }
 
 char proc_own_state(int stat_fd)

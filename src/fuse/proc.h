@@ -34,7 +34,13 @@ uint64_t proc_descriptor_inode(int tid, int fd);
 
 /* The thread's state as ps(1) shows it. It is 'X' if the thread is gone, and '?' if it is not known. */
 char proc_state(int tid);
-/* The same for a thread of this process, which has opened its own /proc/thread-self/stat as @stat_fd. This never blocks. */
+/* The CPU time that the thread has used, in nanoseconds, or 0 if it is not known. */
+uint64_t proc_cpu_time(int tid);
+/* The ID of the thread's process, or -1 if it is not known. */
+int proc_process(int tid);
+/* Lists the threads of @tid's process, and returns their number. The caller frees *out, and must not be the event loop. */
+size_t proc_threads(int tid, int **out);
+/* The state of a thread of this process, which has opened its own /proc/thread-self/stat as @stat_fd. This never blocks. */
 char proc_own_state(int stat_fd);
 /* Whether the thread is certainly gone or has a fatal signal pending. */
 bool proc_is_dying(int tid);
