@@ -22,10 +22,8 @@ struct direct_reply {
     struct env_job job;
     struct tc_mount *m;
     uint64_t unique;
-    int tid;
-    struct shared_mapping *mappings;
-    size_t n_mappings;
-    bool has_ring;
+    int tid, process;
+    struct shared_mappings mappings;
     struct env_timer timer; /* repeats the decision */
     unsigned waits;
     uint64_t sent_at;
@@ -36,7 +34,7 @@ struct direct_reply {
 
 static void reply_free(struct direct_reply *r)
 {
-    free(r->mappings);
+    free(r->mappings.all);
     free(r);
 }
 
@@ -77,8 +75,17 @@ bool direct_reply_is_sending(const struct tc_mount *m, uint64_t time)
 
 static bool any_is_lost(const struct direct_reply *r, const struct pending_request *t)
 {
-    for (size_t n = 0; n < r->n_mappings; n++) {
-        if (pinned_may_be_lost(r->m, t, r->mappings[n].ino))
+    for (size_t n = 0; n < r->mappings.n; n++) {
+        if (pinned_may_be_lost(r->m, t, r->mappings.all[n].ino))
+            return true;
+    }
+    return false;
+}
+
+static bool any_is_being_removed(const struct direct_reply *r)
+{
+    for (size_t n = 0; n < r->mappings.n; n++) {
+        if (pinned_is_being_removed(r->m, r->mappings.all[n].ino))
             return true;
     }
     return false;
@@ -95,11 +102,10 @@ static void refuse(struct direct_reply *r, int error)
 /* Whether @t belongs to the read in which its thread sleeps. That thread may also have submitted asynchronous reads before. */
 static bool is_synchronous(const struct direct_reply *r, const struct pending_request *t, const struct system_call *call)
 {
-    struct fuse_in_header h;
+    uint64_t offset = request_read_in(t->q).offset;
 
-    memcpy(&h, t->q->raw, sizeof(h));
-    return call->kind == SYSCALL_READ && request_read_in(t->q).offset >= call->offset &&
-           proc_descriptor_inode(r->tid, call->fd) == ino_of(r->m, h.nodeid);
+    return call->kind == SYSCALL_READ && offset >= call->offset && (call->end == 0 || offset < call->end) &&
+           proc_descriptor_inode(r->tid, call->fd) == request_inode(r->m, t->q);
 }
 
 /* Whether the thread may hold pins for a READ that it has not sent yet, because it waits for a page fault or for a free slot. */
@@ -117,30 +123,33 @@ static bool may_be_submitting(const struct direct_reply *r, const struct system_
     return proc_state(r->tid) == 'D';
 }
 
-static bool has_unread_requests(const struct tc_mount *m)
+/* The read may well be into ordinary memory, so it is refused only if it has overlapped the removal of pages that a process maps. */
+static bool unknown_buffer_is_lost(const struct direct_reply *r, const struct pending_request *t, uint64_t ino)
 {
-    return poll(&(struct pollfd){.fd = fuse_session_fd(m->se), .events = POLLIN}, 1, 0) > 0;
+    return pinned_overlaps_removal(r->m, t, ino) && (!r->mappings.hidden || pinned_is_written_back(r->m, ino));
 }
 
 /* Some mapping of the caller has been invalidated. Returns false if it is too early to decide. */
 static bool judge_caller(struct direct_reply *r, const struct pending_request *t)
 {
     struct system_call call = system_call_of(r->tid);
-    bool synchronous = is_synchronous(r, t, &call), submitting = may_be_submitting(r, &call), continues;
-    struct range buffer = {0, UINT64_MAX};
     const struct tc_file *f = tc_file_of(r->m->client, request_read_in(t->q).fh);
+    bool synchronous = is_synchronous(r, t, &call), submitting = may_be_submitting(r, &call);
+    bool continues = synchronous && !r->mappings.has_ring && !r->mappings.hidden && f && !file_direct(f);
+    bool known = synchronous && call.buffer_len > 0 && !r->mappings.hidden;
+    struct range buffer = known ? (struct range){call.buffer, call.buffer + call.buffer_len} : (struct range){0, UINT64_MAX};
 
     /* The thread's other asynchronous READs must arrive before it counts as checked. */
-    if (!synchronous && (call.kind == SYSCALL_RUNNING || has_unread_requests(r->m)) && ++r->waits < WAITS_MAX)
+    if (!synchronous && (call.kind == SYSCALL_RUNNING || requests_unread(r->m)) && ++r->waits < WAITS_MAX)
         return false;
-    if (synchronous && call.buffer_len > 0)
-        buffer = (struct range){call.buffer, call.buffer + call.buffer_len};
-    continues = synchronous && !r->has_ring && f && !file_direct(f);
-    for (const struct shared_mapping *map = r->mappings; map < r->mappings + r->n_mappings; map++) {
-        if (map->end <= buffer.start || map->start >= buffer.end || !pinned_may_be_lost(r->m, t, map->ino))
+    /* Only the end of a removal shows whether there were dirty pages. A repeated read would also be refused until then. */
+    if (!known && !continues && any_is_being_removed(r) && ++r->waits < WAITS_MAX)
+        return false;
+    for (const struct shared_mapping *map = r->mappings.all; map < r->mappings.all + r->mappings.n; map++) {
+        if (map->end <= buffer.start || map->start >= buffer.end)
             continue;
-        if (!continues && buffer.end == UINT64_MAX) /* An unknown buffer is nearly always ordinary memory, so the read must not fail. */
-            break;
+        if (known || continues ? !pinned_may_be_lost(r->m, t, map->ino) : !unknown_buffer_is_lost(r, t, map->ino))
+            continue;
         refuse(r, continues ? 0 : EINTR);
         if (!continues)
             pinned_expect_retry(r->m, map->ino);
@@ -157,8 +166,10 @@ static void decide(struct env_timer *timer)
 
     if (!t) /* The mount has been stopped. */
         return;
+    if (r->mappings.hidden)
+        pinned_assume_mappings(r->m, t, &r->mappings);
     if (!any_is_lost(r, t)) {
-        pinned_thread_checked(r->m, r->tid, r->n_mappings > 0);
+        pinned_thread_checked(r->m, r->tid, r->mappings.n > 0 || r->mappings.hidden);
     } else if (!judge_caller(r, t)) {
         env_timer_set(r->m->env, timer, env_now(r->m->env) + r->waits * ASK_LATER_NS);
         return;
@@ -173,7 +184,9 @@ static void inspect_run(struct env_job *j)
 
     if (!notify_gate_enter())
         return;
-    r->n_mappings = shared_mappings_of(r->tid, r->m->dev, &r->mappings, &r->has_ring);
+    r->mappings = shared_mappings_of(r->tid, r->m->dev);
+    if (r->mappings.n == 0 && r->process && proc_process(r->tid) < 0) /* The thread has exited. */
+        r->mappings = shared_mappings_of(r->process, r->m->dev);
     notify_gate_leave();
 }
 
@@ -194,7 +207,7 @@ bool direct_reply_start(struct tc_mount *m, const struct pending_request *t, con
     if (!inspects && !tc_may_have_mappings(m->client))
         return false;
     r = tc_malloc(sizeof(*r) + out->len);
-    *r = (struct direct_reply){.m = m, .unique = t->unique, .tid = t->tid, .timer.fn = decide};
+    *r = (struct direct_reply){.m = m, .unique = t->unique, .tid = t->tid, .process = t->restored ? -1 : t->process, .timer.fn = decide};
     r->len = iov_gather(r->bytes, out->len, iov, count);
     if (inspects) {
         r->job = (struct env_job){.run = inspect_run, .done = inspect_done};

@@ -6,7 +6,7 @@
  * event loop has answered their writeback, so another thread sends the reply while any page may be mapped writable.
  *
  * If the pages may have been invalidated since they were pinned (pinned_pages.h), the reply is *refused*: it carries no data. After an
- * empty reply, the kernel continues a synchronous O_DIRECT read through its page cache. Another read gets EINTR if its buffer is known.
+ * empty reply, the kernel continues a synchronous O_DIRECT read through its page cache. Any other read gets EINTR.
  */
 #pragma once
 

@@ -20,6 +20,7 @@
 #include "fuse/unseen_rename.h"
 
 #define FUSE_IO_MAX (1u << 20)
+#define FUSE_BACKGROUND_MAX 128u /* The kernel sends no more asynchronous requests at a time. */
 /* A request's buffer: the largest WRITE, its headers, and room so that the kernel accepts the read size. */
 #define FUSE_BUF_SIZE (FUSE_IO_MAX + 4096u)
 /* Below this a request is copied into a record of its size, so that it does not pin a whole megabyte. */
@@ -108,6 +109,7 @@ struct tc_mount {
     struct env_timer trim_timer; /* gives memory back */
     struct env_timer pause_timer; /* no requests are read until then */
     struct pending_request *taken[1024]; /* by number of the kernel's */
+    unsigned n_taken;
     bool kill_sgid;    /* the SETXATTR being handled says so */
     bool direct_reads; /* direct_io does not forbid shared mappings */
     bool init_done;
@@ -136,6 +138,7 @@ struct tc_mount {
     struct direct_reply *checked_replies; /* direct_reply.c: those whose callers are being inspected */
     struct direct_reply *direct_replies;  /* those that are being sent, in order */
     struct pinned_pages *pinned;          /* pinned_pages.c; NULL until it is needed */
+    struct pin_graces *graces;            /* pin_grace.c; likewise */
     struct page_writeback *write_backs;
     uint32_t write_backs_started;
     bool write_back_failed; /* The last one did, and that has been logged. */

@@ -148,7 +148,7 @@ static void inval_finish(struct env_timer *t)
     struct inval *v = container_of(t, struct inval, end_timer);
     struct fuse_inode_io *io = v->io;
 
-    if (v->pages && last_page_in_use(io->m, io->ino, v->removed_at)) {
+    if (v->pages && (last_page_in_use(io->m, io->ino, v->removed_at) || page_removal_is_settling(io->m, io->ino))) {
         env_timer_set(io->m->env, t, env_now(io->m->env) + READER_LOOK_NS);
         return;
     }

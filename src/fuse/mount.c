@@ -377,7 +377,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
     m->kept->want = conn->want;
     conn->max_write = FUSE_IO_MAX;
     conn->max_readahead = FUSE_IO_MAX;
-    conn->max_background = 128;
+    conn->max_background = FUSE_BACKGROUND_MAX;
     conn->congestion_threshold = 96;
     conn->time_gran = 1;
 }

@@ -5,6 +5,8 @@
 #include "client/mapped_stores.h"
 #include "fuse/direct_reply.h"
 #include "fuse/mount_record.h"
+#include "fuse/pin_grace.h"
+#include "fuse/proc.h"
 
 #define READERS_MAX 4096u
 #define UNMAPPED_NS NS_PER_S       /* A thread without mappings is inspected at most once in this time. */
@@ -17,8 +19,9 @@
 struct pinned_file {
     uint64_t ino;
     unsigned removals;  /* in progress */
-    uint64_t removed;   /* the serial of the last one */
+    uint64_t removed;   /* the serial of the last one that may have removed a pinned page */
     bool written_back;  /* Pinning dirties a page, so none has been lost before the first writeback. */
+    struct pin_grace grace;
     uint64_t delay;     /* of its invalidations, until @delay_ends */
     uint64_t delay_ends;
     uint64_t delay_for; /* the value of @removed when @delay was last raised */
@@ -27,6 +30,7 @@ struct pinned_file {
 
 struct pinned_reader {
     int tid;
+    int process; /* 0 until it is needed */
     uint64_t since;
     uint64_t unmapped_until;
 };
@@ -61,6 +65,7 @@ void pinned_file_released(struct tc_mount *m, uint64_t ino)
     if (!f || f->removals > 0 || tc_is_mappable(m->client, ino))
         return;
     HASH_DEL(m->pinned->files, f);
+    pin_grace_cancel(&f->grace);
     free(f);
 }
 
@@ -86,8 +91,7 @@ static struct pinned_file *file_get(struct tc_mount *m, uint64_t ino)
         return f;
     sweep_oldest(m);
     f = tc_calloc(1, sizeof(*f));
-    f->ino = ino;
-    f->written_back = m->kept->generation > 0; /* A previous daemon may have received the pages. */
+    f->ino = f->grace.ino = ino;
     HASH_ADD(hh, s->files, ino, sizeof(f->ino), f);
     return f;
 }
@@ -96,8 +100,10 @@ void pinned_file_written_back(struct tc_mount *m, uint64_t ino)
 {
     struct pinned_file *f = file_get(m, ino);
 
-    if (f)
-        f->written_back = true;
+    if (!f)
+        return;
+    f->written_back = true;
+    f->grace.page_requests++;
 }
 
 /* ---- invalidations ---- */
@@ -133,8 +139,18 @@ void page_removal_ended(struct tc_mount *m, struct page_removal *r, uint64_t ino
         f->removals--;
         m->pinned->removals--;
     }
-    f->removed = ++m->pinned->serial;
+    if (f->written_back || (m->kept->generation > 1 && !f->removed)) { /* A previous daemon may have received the pages. */
+        f->removed = ++m->pinned->serial;
+        pin_grace_begin(m, &f->grace);
+    }
     pinned_file_released(m, ino);
+}
+
+bool page_removal_is_settling(const struct tc_mount *m, uint64_t ino)
+{
+    const struct pinned_file *f = file_find(m, ino);
+
+    return f && pin_grace_ends_soon(m, &f->grace);
 }
 
 /* ---- readers ---- */
@@ -144,41 +160,75 @@ static struct pinned_reader *reader_of(const struct tc_mount *m, int tid)
     return &m->pinned->readers[(unsigned)tid % READERS_MAX];
 }
 
-static bool is_paged_read(const struct request *q)
+/* Returns the thread's entry, which replaces that of any other thread. */
+static struct pinned_reader *reader_get(struct tc_mount *m, int tid)
 {
-    return q->opcode == FUSE_READ && !request_is_direct_read(q);
+    struct pinned_reader *r = &state_of(m)->readers[(unsigned)tid % READERS_MAX];
+
+    if (r->tid != tid)
+        *r = (struct pinned_reader){.tid = tid};
+    return r;
+}
+
+/* The thread may have exited by the time of the reply, as the workers of io_uring do during an outage. */
+static void direct_read_arrived(struct tc_mount *m, struct pending_request *t)
+{
+    struct pinned_reader *r;
+
+    t->arrived_at = env_now(m->env);
+    if (t->tid <= 0 || !m->client || !(tc_may_have_mappings(m->client) || pin_grace_covers(m, NULL, t->arrived_at)))
+        return;
+    r = reader_get(m, t->tid);
+    r->process = r->process > 0 ? r->process : proc_process(t->tid);
+    t->process = r->process;
+}
+
+/* This may be a fault in a new mapping, or one of a thread that has already pinned other pages. */
+static void paged_read_arrived(struct tc_mount *m, const struct pending_request *t)
+{
+    struct pinned_file *f = file_find(m, request_inode(m, t->q));
+
+    if (f)
+        f->grace.page_requests++;
+    if (reader_of(m, t->tid)->tid == t->tid)
+        reader_of(m, t->tid)->unmapped_until = 0;
 }
 
 void pinned_request_arrived(struct tc_mount *m, struct pending_request *t)
 {
-    struct pinned_reader *r = m->pinned ? reader_of(m, t->tid) : NULL;
-
-    if (r && (t->q->opcode == FUSE_OPEN || t->q->opcode == FUSE_CREATE))
+    if (request_is_direct_read(t->q))
+        direct_read_arrived(m, t);
+    else if (m->pinned && t->q->opcode == FUSE_READ)
+        paged_read_arrived(m, t);
+    else if (m->pinned && (t->q->opcode == FUSE_OPEN || t->q->opcode == FUSE_CREATE))
         pinned_thread_checked(m, t->tid, true);
-    if (!r || r->tid != t->tid)
-        return;
-    t->pinned_since = r->since;
-    if (is_paged_read(t->q)) /* This may be a fault in a new mapping. */
-        r->unmapped_until = 0;
+    if (m->pinned && reader_of(m, t->tid)->tid == t->tid)
+        t->pinned_since = reader_of(m, t->tid)->since;
+    pin_grace_request_arrived(m, t);
 }
 
 void pinned_thread_checked(struct tc_mount *m, int tid, bool has_mappings)
 {
-    uint64_t serial = state_of(m)->serial;
+    struct pinned_reader *r;
 
-    *reader_of(m, tid) = (struct pinned_reader){tid, serial, has_mappings ? 0 : env_now(m->env) + UNMAPPED_NS};
+    if (tid <= 0)
+        return;
+    r = reader_get(m, tid);
+    r->since = m->pinned->serial;
+    r->unmapped_until = has_mappings ? 0 : env_now(m->env) + UNMAPPED_NS;
+    r->process = 0; /* The number may belong to another thread by now. */
 }
 
 bool pinned_needs_inspection(const struct tc_mount *m, const struct pending_request *t)
 {
     const struct pinned_reader *r;
 
-    if (t->tid <= 0)
-        return false;
     if (t->restored)
         return true;
     if (!m->pinned || (m->pinned->removals == 0 && m->pinned->serial == t->pinned_since))
         return false;
+    if (t->tid <= 0)
+        return m->pinned->removals > 0 || pin_grace_covers(m, NULL, t->arrived_at);
     r = reader_of(m, t->tid);
     return r->tid != t->tid || env_now(m->env) >= r->unmapped_until;
 }
@@ -187,7 +237,39 @@ bool pinned_may_be_lost(const struct tc_mount *m, const struct pending_request *
 {
     const struct pinned_file *f = file_find(m, ino);
 
-    return t->restored || (f && (f->removals > 0 || (f->written_back && f->removed > t->pinned_since)));
+    return t->restored || (f && (f->removals > 0 || f->removed > t->pinned_since));
+}
+
+bool pinned_overlaps_removal(const struct tc_mount *m, const struct pending_request *t, uint64_t ino)
+{
+    const struct pinned_file *f = file_find(m, ino);
+
+    return t->restored || (pinned_may_be_lost(m, t, ino) && (f->removals > 0 || pin_grace_covers(m, &f->grace, t->arrived_at)));
+}
+
+bool pinned_is_being_removed(const struct tc_mount *m, uint64_t ino)
+{
+    const struct pinned_file *f = file_find(m, ino);
+
+    return f && f->removals > 0;
+}
+
+bool pinned_is_written_back(const struct tc_mount *m, uint64_t ino)
+{
+    const struct pinned_file *f = file_find(m, ino);
+
+    return f && f->written_back;
+}
+
+void pinned_assume_mappings(const struct tc_mount *m, const struct pending_request *t, struct shared_mappings *mappings)
+{
+    mappings->n = 0;
+    for (const struct pinned_file *f = m->pinned ? m->pinned->files : NULL; f; f = f->hh.next) {
+        if (f->removals == 0 && !(f->written_back && f->removed && pinned_overlaps_removal(m, t, f->ino)))
+            continue;
+        mappings->all = tc_realloc(mappings->all, (mappings->n + 1) * sizeof(*mappings->all));
+        mappings->all[mappings->n++] = (struct shared_mapping){.end = UINT64_MAX, .ino = f->ino};
+    }
 }
 
 void pinned_expect_retry(struct tc_mount *m, uint64_t ino)
@@ -209,6 +291,7 @@ void pinned_pages_free(struct tc_mount *m)
 {
     struct pinned_file *f, *next;
 
+    pin_graces_free(m);
     if (!m->pinned)
         return;
     f = m->pinned->files;

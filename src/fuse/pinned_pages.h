@@ -4,11 +4,12 @@
  *
  * The kernel pins a reader's pages before it sends the READ. If they belong to a shared mapping, an invalidation of the mapped file removes
  * them from that file regardless, and the data of the reply would be lost. FUSE does not reveal pins, so this module only orders events:
- * a *serial* counts the invalidations that have ended, and each thread has a serial before which it has pinned nothing for future READs.
+ * a *serial* counts such invalidations as they end, and each thread has a serial before which it has pinned nothing for future READs.
  */
 #pragma once
 
 #include "fuse/requests.h"
+#include "fuse/shared_mappings.h"
 
 /* ---- invalidations ---- */
 
@@ -22,10 +23,12 @@ struct page_removal {
 bool page_removal_may_start(struct tc_mount *m, struct page_removal *r, uint64_t ino);
 /* The notification has returned, or will not be sent. */
 void page_removal_ended(struct tc_mount *m, struct page_removal *r, uint64_t ino);
+/* Whether an invalidation whose notifications have returned should still wait for their grace period (pin_grace.h). */
+bool page_removal_is_settling(const struct tc_mount *m, uint64_t ino);
 
 /* ---- requests ---- */
 
-/* Call this for each request as it arrives. It sets t->pinned_since. */
+/* Call this for each request as it arrives. It sets t->pinned_since, t->arrived_at and t->process. */
 void pinned_request_arrived(struct tc_mount *m, struct pending_request *t);
 /* The kernel has sent dirty pages of a mapping of @ino. */
 void pinned_file_written_back(struct tc_mount *m, uint64_t ino);
@@ -36,6 +39,13 @@ void pinned_file_released(struct tc_mount *m, uint64_t ino);
 bool pinned_needs_inspection(const struct tc_mount *m, const struct pending_request *t);
 /* Whether pages of @ino that were pinned for @t may have been removed, or may be before a reply that starts now has ended. */
 bool pinned_may_be_lost(const struct tc_mount *m, const struct pending_request *t, uint64_t ino);
+/* The same, but false for a removal whose grace period had ended when @t arrived. */
+bool pinned_overlaps_removal(const struct tc_mount *m, const struct pending_request *t, uint64_t ino);
+bool pinned_is_being_removed(const struct tc_mount *m, uint64_t ino);
+/* Whether this daemon has received dirty pages of @ino, which proves that some process maps it. */
+bool pinned_is_written_back(const struct tc_mount *m, uint64_t ino);
+/* For a caller that cannot be inspected, this lists every file that is being invalidated, or may have lost pages that @t has pinned. */
+void pinned_assume_mappings(const struct tc_mount *m, const struct pending_request *t, struct shared_mappings *mappings);
 /* The invalidations that have ended so far do not concern the thread's future READs. */
 void pinned_thread_checked(struct tc_mount *m, int tid, bool has_mappings);
 /* A reader has to repeat its call, so the next invalidations of @ino leave it time for that. */

@@ -5,6 +5,7 @@
  */
 #include "fuse/requests.h"
 
+#include <poll.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -37,6 +38,14 @@ struct fuse_read_in request_read_in(const struct request *q)
     if (q->opcode == FUSE_READ && q->len >= sizeof(struct fuse_in_header) + sizeof(in))
         memcpy(&in, q->raw + sizeof(struct fuse_in_header), sizeof(in));
     return in;
+}
+
+uint64_t request_inode(const struct tc_mount *m, const struct request *q)
+{
+    struct fuse_in_header h;
+
+    memcpy(&h, q->raw, sizeof(h));
+    return ino_of(m, h.nodeid);
 }
 
 /* The kernel names a lock owner in direct I/O, and only there. */
@@ -90,6 +99,7 @@ static void enter(struct tc_mount *m, struct pending_request *t)
 
     t->chain = *at;
     *at = t;
+    m->n_taken++;
 }
 
 /* Copies the request in m->incoming to a record of its own size. A large request keeps the incoming record instead. */
@@ -150,6 +160,13 @@ struct pending_request *request_read(struct tc_mount *m, int fd, int *ret_errno)
     return t;
 }
 
+bool requests_unread(const struct tc_mount *m)
+{
+    struct pollfd device = {.fd = fuse_session_fd(m->se), .events = POLLIN};
+
+    return poll(&device, 1, 0) > 0 && device.revents & POLLIN;
+}
+
 void request_put(struct tc_mount *m TC_UNUSED, struct pending_request *t)
 {
     if (t->id)
@@ -167,6 +184,7 @@ static void leave(struct tc_mount *m, struct pending_request *t)
     while (*at != t)
         at = &(*at)->chain;
     *at = t->chain;
+    m->n_taken--;
     takeover_mem_clear_kind(t->q, RECORD_ANSWER);
     takeover_mem_clear_kind(t->q, RECORD_REQUEST);
     if (m->client)
@@ -277,5 +295,6 @@ void requests_free(struct tc_mount *m)
             free(t);
         }
     }
+    m->n_taken = 0;
     m->incoming = NULL;
 }

@@ -36,6 +36,8 @@ struct pending_request {
     bool interrupted;
     bool restored; /* A previous daemon has read it, and may have answered it just before it died. */
     uint64_t pinned_since; /* pinned_pages.h: the serial before which it has pinned no page */
+    uint64_t arrived_at;   /* pinned_pages.h: only for a direct READ, and 0 if it was restored */
+    int process;           /* pinned_pages.h: the ID of its process; 0 if that was not needed, and -1 if it is not known */
     uint64_t counted_from; /* accounting.c: when it arrived, or 0 if it is not counted */
     uint32_t uid;
     char program[PROGRAM_NAME_SIZE];
@@ -46,10 +48,12 @@ struct pending_request {
  * the takeover state is full for now.
  */
 struct pending_request *request_read(struct tc_mount *m, int fd, int *ret_errno);
+bool requests_unread(const struct tc_mount *m); /* Whether the kernel has queued one. */
 /* Frees a request that needs no reply, after it has been handled. For any other request this does nothing. */
 void request_put(struct tc_mount *m, struct pending_request *t);
 struct pending_request *request_find(const struct tc_mount *m, uint64_t unique); /* NULL if it has been answered */
 struct fuse_read_in request_read_in(const struct request *q); /* the arguments of a READ; all zero for any other request */
+uint64_t request_inode(const struct tc_mount *m, const struct request *q);
 bool request_is_direct_read(const struct request *q);
 /* Sends a reply or a notification, and frees the request that it answers. The result is that of writev(2). */
 ssize_t request_answer(struct tc_mount *m, int fd, const struct iovec *iov, int count);

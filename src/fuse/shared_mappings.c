@@ -31,21 +31,20 @@ static bool parse(char *line, const char *dev, struct shared_mapping *out)
     return strcmp(its_dev, dev) == 0;
 }
 
-size_t shared_mappings_of(int tid, const char *dev, struct shared_mapping **out, bool *out_has_ring)
+struct shared_mappings shared_mappings_of(int tid, const char *dev)
 {
+    struct shared_mappings found = {0};
     struct shared_mapping mapping;
     char *maps, *rest;
-    size_t n = 0;
 
-    *out = NULL;
-    (void)proc_read(tid, "maps", &maps);
-    *out_has_ring = strstr(maps, " /[aio]") || strstr(maps, " anon_inode:[io_uring]");
+    found.hidden = proc_read(tid, "maps", &maps) == PROC_HIDDEN;
+    found.has_ring = strstr(maps, " /[aio]") || strstr(maps, " anon_inode:[io_uring]");
     for (char *line = strtok_r(maps, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
         if (!parse(line, dev, &mapping))
             continue;
-        *out = tc_realloc(*out, (n + 1) * sizeof(**out));
-        (*out)[n++] = mapping;
+        found.all = tc_realloc(found.all, (found.n + 1) * sizeof(mapping));
+        found.all[found.n++] = mapping;
     }
     free(maps);
-    return n;
+    return found;
 }

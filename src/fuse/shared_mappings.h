@@ -11,9 +11,15 @@ struct shared_mapping {
     uint64_t ino;
 };
 
+struct shared_mappings {
+    struct shared_mapping *all; /* The caller frees it. */
+    size_t n;
+    bool has_ring; /* The process has mapped a ring of AIO or io_uring. */
+    bool hidden;   /* It cannot be inspected, so it may have any mapping. */
+};
+
 /*
- * Returns the number of such mappings that thread @tid has on the device @dev ("MAJOR:MINOR"), which is 0 if it cannot be inspected. The
- * caller frees *out. *out_has_ring says whether the process has mapped a ring of AIO or io_uring. This can wait for a page fault of that
- * process, so it must not run on the event loop.
+ * Returns the mappings that thread @tid has on the device @dev ("MAJOR:MINOR"). This can wait for a page fault of that process, so it must
+ * not run on the event loop.
  */
-size_t shared_mappings_of(int tid, const char *dev, struct shared_mapping **out, bool *out_has_ring);
+struct shared_mappings shared_mappings_of(int tid, const char *dev);

@@ -68,6 +68,8 @@ static void parse_read(struct system_call *call, long number, const uint64_t *ar
     /* 32-bit programs split the offset, and preadv2() takes -1 for the current position. */
     if (sizeof(long) == 8 && (number == SYS_pread64 || number == SYS_preadv || number == SYS_preadv2) && (int64_t)args[3] > 0)
         call->offset = args[3];
+    if (sizeof(long) == 8 && number == SYS_pread64)
+        call->end = args[3] + args[2];
 }
 
 /* The line has the call's number, its six arguments, the stack pointer and the program counter. */

@@ -26,6 +26,7 @@ struct system_call {
     int fd; /* only for SYSCALL_APPEND and SYSCALL_READ */
     /* These are only for SYSCALL_READ, and 0 if they are not known. */
     uint64_t buffer, buffer_len, offset;
+    uint64_t end; /* of the range in the file */
 };
 
 struct system_call system_call_of(int tid);

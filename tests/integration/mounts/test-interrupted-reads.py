@@ -8,7 +8,7 @@ mapping that have been invalidated meanwhile (3.2.1).
 import collections, contextlib, ctypes, errno, glob, itertools, mmap, os, signal, struct, sys, threading, time
 from concurrent.futures import ThreadPoolExecutor
 import suite
-from cluster import BUILD, Cluster, Mount, need_fuse, read, wait_until, write
+from cluster import BUILD, Cluster, Mount, need_fuse, read, skip_part, wait_until, write
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'together'))
 import ways  # noqa: E402
@@ -144,45 +144,74 @@ def read_once(way, fd, buffer):
 
 def groups_of_ways():
     """A descriptor that appends bypasses the page cache even without O_DIRECT. The synchronous ways come first, because the rings of the
-    others stay mapped, and the daemon then protects fewer of this process's reads."""
+    others stay mapped, and the kernel then cannot continue any read of this process through its page cache."""
     yield ['pread', 'preadv', 'appending']
-    yield sorted(set(ways.ASYNCHRONOUS) - ways.unavailable())
+    yield ['preadv', *sorted(set(ways.ASYNCHRONOUS) - ways.unavailable())]
 
 
-class Transfer(collections.namedtuple('Transfer', 'way source data mapping theirs')):
+def has_ring():
+    return any(ring in read('/proc/self/maps') for ring in ('/[aio]', '[io_uring]'))
+
+
+@contextlib.contextmanager
+def aio_read(fd, buffer, offset, submit=lambda call: call()):
+    """Submits a read, and yields a function that waits for its result."""
+    def result():
+        assert aio.io_getevents(context, 1, 1, event, None) == 1
+        return struct.unpack_from('16xq', event)[0]
+
+    aio, context, event = ways.async_library(), ctypes.c_void_p(), ctypes.create_string_buffer(32)
+    address = ctypes.addressof(ctypes.c_char.from_buffer(buffer))
+    request = ctypes.create_string_buffer(struct.pack('20xIQQq16x', fd, address, len(buffer), offset))  # struct iocb
+    assert aio.io_setup(1, ctypes.byref(context)) == 0
+    assert submit(lambda: aio.io_submit(context, 1, ctypes.byref(ctypes.pointer(request)))) == 1
+    yield result
+    assert aio.io_destroy(context) == 0
+
+
+def in_new_thread(function, *args):
+    with ThreadPoolExecutor(1) as pool:
+        return pool.submit(function, *args).result()
+
+
+class Transfer(collections.namedtuple('Transfer', 'way source data mapping theirs inspected')):
     """A descriptor of a file that is not cached, its data, a mapping of another file, and another client's descriptor of that."""
 
     def write_elsewhere(self):
         os.pwrite(self.theirs, b'y', SIZE)
 
+    def read_again_if_refused(self, buffer, attempts):
+        while (count := read_once(self.way, self.source, buffer)) != SIZE:
+            attempts -= 1
+            assert attempts > 0, (self.way, count)
+            assert count == -errno.EINTR or (self.way == 'appending' and count > 0), (self.way, count)
+        assert buffer[:] == self.data, '%s: the buffer lacks the data' % self.way
+
     def read_into_mapping(self, attempts=100):
         """Only the ways that the kernel cannot continue through its page cache may need to be repeated."""
-        while (count := read_once(self.way, self.source, self.mapping)) != SIZE:
-            attempts -= 1
-            assert attempts > 0 and self.way not in ('pread', 'preadv'), (self.way, count)
-            assert count == -errno.EINTR or (self.way == 'appending' and count > 0), (self.way, count)
-        assert self.mapping[:] == self.data, '%s: the mapping lacks the data' % self.way
+        continues = self.inspected and self.way in ('pread', 'preadv') and not has_ring()
+        self.read_again_if_refused(self.mapping, 1 if continues else attempts)
         # This is MS_SYNC. mmap.flush() would block the other threads, including the one that resumes the storage nodes.
         assert libc.msync(ctypes.byref(ctypes.c_char.from_buffer(self.mapping)), ctypes.c_size_t(SIZE), 4) == 0
         assert os.pread(self.theirs, SIZE, 0) == self.data, '%s: the file lacks the data' % self.way  # Promise: direct-read-into-mapping
 
-    def read_into_memory(self):
+    def read_into_memory(self, attempts=100):
+        """Only a read whose buffer the daemon cannot see may need to be repeated."""
+        unknown = not self.inspected or self.way in ways.ASYNCHRONOUS or (self.way == 'preadv' and has_ring())
         with mmap.mmap(-1, SIZE) as memory:
-            assert read_once(self.way, self.source, memory) == SIZE, self.way
-            assert memory[:] == self.data, self.way
+            self.read_again_if_refused(memory, attempts if unknown else 1)
 
     def read_beside_aio(self):
         """The thread sleeps in a preadv() of the file while its asynchronous read is answered, which must not report the end."""
-        aio, context, event = ways.async_library(), ctypes.c_void_p(), ctypes.create_string_buffer(32)
-        with mmap.mmap(-1, PAGE) as first, mmap.mmap(-1, SIZE) as second:
-            address = ctypes.addressof(ctypes.c_char.from_buffer(first))
-            request = ctypes.create_string_buffer(struct.pack('20xIQQq16x', self.source, address, PAGE, PAGE))  # struct iocb
-            assert aio.io_setup(1, ctypes.byref(context)) == 0
-            assert aio.io_submit(context, 1, ctypes.byref(ctypes.pointer(request))) == 1
-            assert read_once('preadv', self.source, second) == SIZE and second[:] == self.data
-            assert aio.io_getevents(context, 1, 1, event, None) == 1 and aio.io_destroy(context) == 0
-            count, = struct.unpack_from('16xq', event)
-            assert count == PAGE and first[:] == self.data[PAGE:2 * PAGE], count
+        with mmap.mmap(-1, PAGE) as first, aio_read(self.source, first, PAGE) as result:
+            self.read_into_memory()
+            count = result()
+            assert count == -errno.EINTR or (count == PAGE and first[:] == self.data[PAGE:2 * PAGE]), count
+
+    def read_by_exited_thread(self):
+        with aio_read(self.source, self.mapping, 0, in_new_thread) as result:
+            count = result()
+            assert count == -errno.EINTR or (count == SIZE and self.mapping[:] == self.data), count
 
 
 @contextlib.contextmanager
@@ -195,7 +224,7 @@ def transfer(near, far, way):
     with open(os.open(near.path + name + '-source', flags), 'rb') as source, open(far.path + name, 'w+b') as theirs:
         resize(theirs.fileno(), SIZE, SIZE + 1)
         with open(near.path + name, 'r+b') as mine, mmap.mmap(mine.fileno(), SIZE) as mapping:
-            yield Transfer(way, source.fileno(), data, mapping, theirs.fileno())
+            yield Transfer(way, source.fileno(), data, mapping, theirs.fileno(), near.args[0] != 'unshare')
 
 
 def is_resident(buffer):
@@ -237,11 +266,25 @@ def until_effective(attempt, *args):
 @suite.case
 def recall_during_direct_read(c, near, far, read_ways):
     for way, reader in itertools.product(read_ways, (Transfer.read_into_mapping, Transfer.read_into_memory)):
-        if way in ways.ASYNCHRONOUS and reader is Transfer.read_into_mapping:
-            continue  # This can lose data, as docs/reference/known-problems.md says.
         until_effective(invalidated_during, c, near, far, way, reader, Transfer.write_elsewhere)
     if 'aio' in read_ways:
-        until_effective(invalidated_during, c, near, far, 'aio', Transfer.read_beside_aio, Transfer.write_elsewhere)
+        until_effective(invalidated_during, c, near, far, 'preadv', Transfer.read_beside_aio, Transfer.write_elsewhere)
+        until_effective(invalidated_during, c, near, far, 'aio', Transfer.read_by_exited_thread, Transfer.write_elsewhere)
+
+
+@suite.case
+def unrelated_reads(c, near, far, read_ways):
+    """A read into ordinary memory is not refused after the invalidation of a dirty mapping, or during that of a clean one."""
+    for way in read_ways:
+        with transfer(near, far, way) as t:
+            assert t.mapping[0] == 0
+            reading = background(t.read_into_memory, 1)
+            t.write_elsewhere()
+            reading.result()
+            for run in (lambda function, *args: function(*args), in_new_thread) * 2:
+                t.mapping[0] = 1
+                t.write_elsewhere()
+                run(t.read_into_memory, 1)
 
 
 @suite.case
@@ -253,7 +296,7 @@ def takeover_during_direct_read(c, near, far):
 @suite.case
 def direct_reads_beside_writer(c, near, far, read_ways):
     """Pages are also invalidated before the READ arrives, and while it is being answered. An undisturbed read is never refused."""
-    for way in sorted(set(read_ways) - set(ways.ASYNCHRONOUS)):
+    for way in read_ways:
         with transfer(near, far, way) as t:
             t.read_into_mapping(attempts=1)
             t.mapping[:] = bytes(SIZE)
@@ -263,20 +306,32 @@ def direct_reads_beside_writer(c, near, far, read_ways):
             reading.result()
 
 
+class Hosts(Cluster):
+    def within(self, name):
+        return ['unshare', '--pid', '--fork', '--kill-child'] if name == 'uninspected' else []
+
+
 def main():
     need_fuse()
-    with Cluster() as c:
+    with Hosts() as c:
         far, near = c.start().mount('far'), Mount(c, c.dir + '/near')
         near.args[:0] = ['env', 'LD_PRELOAD=%s/tests/integration/libdie-after-reply.so' % BUILD, 'TERCET_DIE=%s/die' % c.dir]
         c.mounts.append(near)
         near.mount()
         fresh = c.mount('fresh')  # After a takeover, a daemon must assume that any mapping has been written back before.
+        others = [c.mount('uninspected')] if os.geteuid() == 0 else []
+        if not others:
+            skip_part('a daemon in another PID namespace requires root', machine=True)
         late_truncations(c, near, far)
         answered_twice(c, near, far)
         takeover_during_direct_read(c, near, far)
         for read_ways in groups_of_ways():
             recall_during_direct_read(c, near, far, read_ways)
-            direct_reads_beside_writer(c, fresh, far, read_ways)
+            for mount in (fresh, *others):
+                direct_reads_beside_writer(c, mount, far, read_ways)
+                unrelated_reads(c, mount, far, read_ways)
+        for mount in others:
+            recall_during_direct_read(c, mount, far, ['pread'])
 
 
 if __name__ == '__main__':

@@ -511,7 +511,7 @@ def stores_across_takeover(c, near, far):
         assert os.lseek(fd, len(mapping) - 1, os.SEEK_DATA) == len(mapping) - 1
 
 
-# The first case must precede all asynchronous I/O, because the preadv() of a process with a ring is not protected.
+# The first case precedes all asynchronous I/O, because it tests a read that the kernel continues through its page cache (FUSE.md 3.2.1).
 CASES = [direct_read_during_recalls,
          failed_writes, bad_buffer, overwrite_beside_append, permissions_of_growing_file, moved_mount, detached_mount, bound_mount,
          slow_followers, mapping_follows_fstat, stores_to_one_page, stores_under_concurrent_locks, mapped_after_locking,
