@@ -56,12 +56,18 @@ static bool ends_lease(const struct recall *rc)
     return rc->kind == RECALL_ALL || rc->kind == RECALL_DOWNGRADE;
 }
 
+static void unpause(struct tc_client *c, struct inode *i)
+{
+    i->recall.paused = false;
+    env_timer_cancel(c->env, &i->recall.blocked_timer);
+}
+
 static void machine_idle(struct tc_client *c, struct inode *i)
 {
     lease_set_phase(i, RECALL_IDLE);
-    i->recall.unasked = i->recall.yields = i->recall.paused = false;
+    i->recall.unasked = i->recall.yields = false;
     i->recall.blocked_since = 0;
-    env_timer_cancel(c->env, &i->recall.blocked_timer);
+    unpause(c, i);
     i->recall.overdue = i->recall.overdue && i->fetching; /* The same block must not delay the next recall again. */
     evict_lease_ended(c, i);
 }
@@ -238,7 +244,7 @@ static void machine_commit(struct tc_client *c, struct inode *i)
 /* The lease is over already, without its caches having been dropped: nobody gets in until they are. */
 void recall_purge_now(struct tc_client *c, struct inode *i)
 {
-    i->recall.paused = false;
+    unpause(c, i);
     lease_set_phase(i, RECALL_BLOCK);
     i->recall.downgrade = false;
     i->recall.purge_read_gen = i->read_gen - 1;
@@ -385,9 +391,8 @@ static void blocked_tick(struct env_timer *t)
 /* Reads were held back during the pause, so the purge that is running may suffice. */
 static void pause_end(struct tc_client *c, struct inode *i)
 {
-    i->recall.paused = false;
+    unpause(c, i);
     i->recall.purge_since = 0;
-    env_timer_cancel(c->env, &i->recall.blocked_timer);
     waitq_wake(&i->wq);
     if ((i->x && i->x->truncating) || !machine_wanted(i, &i->recall.downgrade) || i->recall.downgrade)
         return;
