@@ -365,20 +365,22 @@ static bool probe_awaits_lock(const struct update *u)
  * A call holds the inode's lock from before it reads the size until it ends. One whose request has arrived may be waiting for us.
  *
  * A request for the attributes waits for us too, and its caller may hold the lock that blocks the probe: lseek() holds the inode's, and
- * unlink() the root's. Other callers hold neither, so the wait then ends without success.
+ * unlink() the root's. Other callers hold neither, so the wait then ends without success. The same goes for a direct write, which holds no
+ * lock if it is asynchronous.
  */
 static void calls_look(struct env_timer *t)
 {
     struct update *u = container_of(t, struct update, retry);
-    bool arrived = false, wants_attr = false;
+    bool arrived = false, may_hold = false;
 
     for (const struct fop *op = u->m->ops; op && !arrived; op = op->next) {
         uint32_t opcode = op->ino == u->ino ? opcode_of(op) : 0;
+        bool writes = opcode == FUSE_WRITE && !op->writeback;
 
-        arrived = (opcode == FUSE_WRITE && !op->writeback) || opcode == FUSE_SETATTR || opcode == FUSE_FALLOCATE;
-        wants_attr = wants_attr || opcode == FUSE_GETATTR || op->found == u->ino;
+        arrived = (writes && (op->paged || op->append)) || opcode == FUSE_SETATTR || opcode == FUSE_FALLOCATE;
+        may_hold = may_hold || writes || opcode == FUSE_GETATTR || op->found == u->ino;
     }
-    if (arrived || (wants_attr && probe_awaits_lock(u))) {
+    if (arrived || (may_hold && probe_awaits_lock(u))) {
         TAKE(u->report)(u->arg, arrived, 0);
         update_end(u, false);
         return;

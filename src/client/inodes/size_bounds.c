@@ -83,13 +83,26 @@ void size_bounds_written(struct size_bounds *b, uint64_t end)
     check(b);
 }
 
-void size_bounds_write_ended(struct size_bounds *b)
+void size_bounds_sizes_passed(struct size_bounds *b, uint64_t end)
 {
-    if (b->update != SIZE_UPDATE_PENDING) {
-        b->writer = b->history.replaced = (struct size_range){UINT64_MAX, 0};
-        b->history.overtaken = false;
+    const struct size_range none = {UINT64_MAX, 0};
+    struct size_history *h = &b->history;
+
+    if (b->update == SIZE_UPDATE_PENDING)
+        return;
+    b->writer = end > b->writer.max || end == UINT64_MAX ? none : (struct size_range){MAX(b->writer.min, end), b->writer.max};
+    if (end > h->replaced.max) {
+        h->replaced = none;
+        h->overtaken = false;
+    } else if (end > h->replaced.min) { /* Only the two ends of this range count as replaced sizes. */
+        h->replaced.min = h->replaced.max;
     }
     check(b);
+}
+
+void size_bounds_write_ended(struct size_bounds *b)
+{
+    size_bounds_sizes_passed(b, UINT64_MAX);
 }
 
 void size_bounds_truncated(struct size_bounds *b, uint64_t size, bool has_reader)

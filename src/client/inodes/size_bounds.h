@@ -54,8 +54,13 @@ void size_bounds_extended(struct size_bounds *b, uint64_t end);
 /* The same if the kernel raises it only when the writer's call ends, which size_bounds_written() reports. */
 void size_bounds_extending(struct size_bounds *b, uint64_t end);
 void size_bounds_written(struct size_bounds *b, uint64_t end);
-/* A WRITE has been answered, so the next one starts from a later size. */
+/* A request of the holder of the inode's lock has been answered, so the next one starts from a later size. */
 void size_bounds_write_ended(struct size_bounds *b);
+/*
+ * A direct WRITE up to @end has been answered. If it was asynchronous, a later call may have the lock already. Such a write does not extend
+ * the file, so that call has read a size of at least @end, and only smaller ones stop counting.
+ */
+void size_bounds_sizes_passed(struct size_bounds *b, uint64_t end);
 /* The kernel is about to take @size from the reply to a truncation. A reader may be answered before it does. */
 void size_bounds_truncated(struct size_bounds *b, uint64_t size, bool has_reader);
 void size_bounds_lease_ended(struct size_bounds *b);

@@ -27,6 +27,7 @@ struct write_call {
     size_t data_off, len;
     uint64_t off; /* the requested offset, and the actual one once the write is done */
     uint64_t kernel_end; /* The kernel counts an append from its own end of the file. */
+    uint64_t passes;     /* for size_bounds_sizes_passed() */
     bool append;
     bool partial; /* the caller accepts a short write */
     bool from_kernel, direct; /* see TC_WRITE_DIRECT */
@@ -452,7 +453,7 @@ static void write_answer(struct tc_call *call, int status)
     const struct write_call *w = container_of(call, struct write_call, w.call);
 
     if (w->from_kernel)
-        size_bounds_write_ended(&call->ino->kernel.size);
+        size_bounds_sizes_passed(&call->ino->kernel.size, w->passes);
     if (w->direct && (status < 0 || call->file->series.error))
         series_set_error(call->file, status < 0 ? status : call->file->series.error);
     if (call->fn.write)
@@ -497,6 +498,7 @@ struct tc_call *tc_write_with(struct tc_client *c, struct tc_file *f, struct buf
     w->w.kill_priv = flags & TC_WRITE_KILL_PRIV;
     w->from_kernel = flags & (TC_WRITE_PAGED | TC_WRITE_DIRECT);
     w->direct = flags & TC_WRITE_DIRECT;
+    w->passes = w->direct && !w->append ? off + len : UINT64_MAX;
     w->position = series_position(f->ino, off, false);
     w->continues = w->from_kernel && series_request(f, off, len, w->append);
     if (w->append || (w->from_kernel && f->series.may_append))

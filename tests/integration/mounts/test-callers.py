@@ -40,7 +40,8 @@ class Hosts(Cluster):
         old_proc = ['env', 'LD_PRELOAD=%s/tests/integration/libold-proc.so' % BUILD]
         return {'locking': [*old_proc, 'EXEC_LOCKS=' + self.dir], 'linux-5.10': [*old_proc, 'OLD_RELEASE=5.10.0'],
                 'other-namespace': ['unshare', '--pid', '--fork', '--kill-child'],
-                'no-ptrace': ['setpriv', '--bounding-set=-sys_ptrace,-dac_read_search']}.get(name, [])
+                'no-ptrace': ['setpriv', '--bounding-set=-sys_ptrace'],
+                'no-ptrace-or-handles': ['setpriv', '--bounding-set=-sys_ptrace,-dac_read_search']}.get(name, [])
 
     def mounted(self, name):
         path = os.path.join(self.dir, name)
@@ -225,7 +226,7 @@ def waits_for_daemon(pid):
 # ---- system calls that cannot be read ----
 
 def blind_mounts(c):
-    return c.mounted('other-namespace'), c.mounted('no-ptrace')
+    return c.mounted('other-namespace'), c.mounted('no-ptrace'), c.mounted('no-ptrace-or-handles')
 
 
 # Promise: uninspected-callers
@@ -359,7 +360,7 @@ def unseen_extension(c, far):
 @suite.case
 def unseen_lock_holders(c, far):
     """These calls ask for the attributes while they hold the lock of the file or the root, so the size update must not wait for it."""
-    mount = c.mounted('no-ptrace')
+    mount = c.mounted('no-ptrace-or-handles')
     with opened(mount.path + '/held', os.O_WRONLY | os.O_CREAT) as fd:
         append(far.path + '/held', 'b')
         assert os.lseek(fd, 0, os.SEEK_END) == PAGE
@@ -387,6 +388,37 @@ def unseen_overtaken(c, far):
         assert blocks(far.path + name) == 'bc'
 
 
+def vector_of(data, length):
+    return struct.pack('PN', ctypes.addressof(ctypes.c_char.from_buffer(data)), length)
+
+
+@suite.case
+def overtaken_beside_async_write(c, far):
+    """An earlier asynchronous write, which holds no lock, waits for a storage node during the update and ends before the append arrives."""
+    if 'aio' in ways.unavailable():
+        return
+    slow, storage, first, found = c.mounted('no-ptrace'), c.daemons['storage-1'], block('w'), []
+    for name in 'other-namespace', 'near':
+        mine, theirs, buffer = '%s/beside-%s' % (c.mounted(name).path, name), '%s/beside-%s' % (far.path, name), '/buffer-' + name
+        write(far.path + buffer, 'c' * PAGE)
+        write(theirs, 'a' * PAGE)
+        with opened(mine, os.O_WRONLY | os.O_DIRECT) as fd, opened(slow.path + buffer, os.O_RDONLY) as source:
+            append(theirs, 'b')
+            with mmap.mmap(source, PAGE, access=mmap.ACCESS_COPY) as data, concurrent.futures.ThreadPoolExecutor() as pool:
+                vectors = vector_of(first, PAGE // 2), vector_of(data, PAGE)
+                with stopped_daemon(slow):
+                    storage.signal(signal.SIGSTOP)
+                    try:
+                        future = start_blocked(pool, lambda fd: ways.async_library().overwrite_and_append(fd, *vectors), fd)
+                        with opened(mine, os.O_RDONLY) as reader:
+                            assert os.fstat(reader).st_size == 2 * PAGE
+                    finally:
+                        storage.signal(signal.SIGCONT)
+                    wait_until('the asynchronous write', lambda: blocks(theirs) == 'wb', 60)
+                found.append((future.result() - PAGE // 2, blocks(theirs)))
+    assert found == [(-1, 'wb'), (PAGE, 'wbc')], found
+
+
 @suite.case
 def unseen_truncate_after_refusal(c, far):
     """A program removes its records after a refused append, whoever else has written to the file."""
@@ -403,8 +435,7 @@ def unseen_truncate_after_refusal(c, far):
         write(theirs, 'b' * 256 * PAGE)
         if 'aio' not in ways.unavailable():  # The kernel undoes only an asynchronous append.
             data = block('a')
-            vector = struct.pack('PN', ctypes.addressof(ctypes.c_char.from_buffer(data)), PAGE)
-            assert ways.async_library().transfer_aio(True, fd, vector, 0, ctypes.c_int64(0), 0) == -errno.EDQUOT
+            assert ways.async_library().transfer_aio(True, fd, vector_of(data, PAGE), 0, ctypes.c_int64(0), 0) == -errno.EDQUOT
     assert blocks(theirs) == 'b' * 256
 
 
@@ -500,8 +531,8 @@ def old_kernel(c, far):
 
 
 CASES = [exec_beside_changes, blocked_proc, unseen_undo, unseen_append, unseen_across_takeover, unseen_extension, unseen_lock_holders,
-         unseen_overtaken, unseen_truncate_after_refusal, unseen_ordinary_calls, uring_truncate, programs_of_32_bits, old_kernel,
-         many_groups]
+         unseen_overtaken, overtaken_beside_async_write, unseen_truncate_after_refusal, unseen_ordinary_calls, uring_truncate,
+         programs_of_32_bits, old_kernel, many_groups]
 
 
 def main():
