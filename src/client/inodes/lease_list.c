@@ -120,6 +120,8 @@ void lease_drop_old_s(struct tc_client *c, struct inode *i)
     i->asserted = false;
     if (!i->x && !i->own)
         kernel_owner_refresh(c, i);
+    if (i->x && !session_valid(&c->link)) /* The leader may revoke the lease without telling this client (PROTOCOL 2.7). */
+        lease_purge_outside(c, i);
     if (!(i->held & LEASE_S)) {
         if (!i->x && i->own != OWN_HELD && outside_attr(c, i))
             c->purges += outside_drop(c, i, false, lease_purged, c);

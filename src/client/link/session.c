@@ -274,6 +274,15 @@ void session_ended(struct link *l)
 
 /* ---- keepalives ------------------------------------------------------------------------------------------------------ */
 
+/* The leader waits only 0.2 s longer than the caching window lasts, so the invalidations must begin as soon as that closes. */
+static void tick_at(struct link *l, uint64_t at)
+{
+    uint64_t now = env_now(l->env), closes = l->caching_sent + CACHING_NS, suspends = l->alive_sent + l->ttl_ns;
+
+    at = closes > now ? MIN(at, closes) : at;
+    env_timer_set(l->env, &l->session_timer, suspends > now ? MIN(at, suspends) : at);
+}
+
 static void keepalive_send(struct link *l, bool again)
 {
     struct ka_sent *k = &l->ka[l->ka_head++ % KA_RING];
@@ -290,14 +299,15 @@ static void keepalive_send(struct link *l, bool again)
         meta_send_keepalive(l, k->id, true);
     if (again)
         lost_watch(l);
-    env_timer_set(l->env, &l->session_timer, now + RPC_RESEND_NS);
+    tick_at(l, now + RPC_RESEND_NS);
 }
 
-static void check_right(struct link *l)
+/* With @suspended, the write leases have just become unusable too. */
+static void check_right(struct link *l, bool suspended)
 {
     bool right = session_caching(l) || (l->right_was && session_right(l));
 
-    if (l->right_was && !right) {
+    if (suspended || (l->right_was && !right)) {
         /* Outside caches must not outlive the right. S is asked for again when there is one. */
         LOG_INFO("client", "read leases expired; invalidating caches", "session=%lu", (unsigned long)l->session);
         l->owner->caching_over(l->client, false);
@@ -311,6 +321,7 @@ static void session_tick(struct env_timer *t)
 {
     struct link *l = container_of(t, struct link, session_timer);
     uint64_t now = env_now(l->env);
+    bool suspends = l->state == SESSION_VALID && !session_valid(l);
 
     if (l->state == SESSION_OPENING) {
         session_open(l);
@@ -318,7 +329,7 @@ static void session_tick(struct env_timer *t)
     }
     if (l->state != SESSION_VALID && l->state != SESSION_SUSPENDED)
         return;
-    if (l->state == SESSION_VALID && !session_valid(l)) {
+    if (suspends) {
         LOG_WARN("client",
                  "client suspended: the metadata cluster did not answer within the session timeout; operations wait until it does",
                  "session=%lu",
@@ -326,13 +337,13 @@ static void session_tick(struct env_timer *t)
         l->state = SESSION_SUSPENDED;
         calls_suspended(l->calls);
     }
-    check_right(l);
+    check_right(l, suspends);
     if (l->ka_outstanding && now >= l->ka_last_try + RPC_RESEND_NS)
         keepalive_send(l, true);
     else if (now >= l->ka_last_sent + KEEPALIVE_NS)
         keepalive_send(l, false);
     else
-        env_timer_set(l->env, t, MIN(now + RPC_RESEND_NS, l->ka_last_sent + KEEPALIVE_NS));
+        tick_at(l, MIN(now + RPC_RESEND_NS, l->ka_last_sent + KEEPALIVE_NS));
 }
 
 static void generation_enter(struct link *l, const struct keepalive_res *res)
