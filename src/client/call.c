@@ -328,6 +328,11 @@ void tc_client_cancel(struct tc_client *c TC_UNUSED, struct tc_call *call)
     call_give_up(call, -TC_E_CANCELLED);
 }
 
+void tc_client_abandon(struct tc_call *call, bool repeated)
+{
+    call_give_up(call, call->busy || repeated ? -TC_E_DEADLINE : -TC_E_INTR);
+}
+
 static void check_deadlines(struct env_timer *t)
 {
     struct calls *calls = container_of(t, struct calls, timer);

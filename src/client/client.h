@@ -158,7 +158,11 @@ enum tc_fence { TC_FENCE_NONE, TC_FENCE_ARMED, TC_FENCE_CLOSED };
 enum tc_fence tc_client_fence(const struct tc_client *c);
 uint32_t tc_client_level(const struct tc_client *c);  /* the feature level in effect: enum cluster_level */
 bool tc_client_is_heard(struct tc_client *c);         /* its session is valid now */
+/* Whether the caching window has closed, so that other clients may soon change what the kernel has cached (PROTOCOL 3.1). */
+bool tc_caching_expired(const struct tc_client *c);
 void tc_client_cancel(struct tc_client *c, struct tc_call *call);
+/* Ends @call with INTR, or with DEADLINE if it may take effect. With @repeated, a previous process may have sent it. */
+void tc_client_abandon(struct tc_call *call, bool repeated);
 /* Counters and state as JSON object text. Returns: caller frees. */
 char *tc_client_stats(struct tc_client *c);
 

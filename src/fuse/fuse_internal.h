@@ -204,7 +204,7 @@ struct fop {
     struct fop *io_prev, *io_next; /* among the reads and writes, or GETATTRs, of its inode */
     bool paged;                    /* READ, WRITE: they may be locked under it */
     bool writeback;                /* WRITE: of a mapping's dirty pages, so it is answered without waiting for anything */
-    bool restored;                 /* READ: a previous daemon may have answered it, so its pages may be up to date */
+    bool restored;                 /* READ, SETATTR: a previous daemon may have carried it out */
     bool held;                     /* READ: until the WRITEs over its pages are answered ... */
     void (*go)(struct fop *op);    /* ... and then this */
     bool overtaken;                /* READ: a WRITE over its pages came after it */
@@ -373,6 +373,8 @@ bool read_order_tracks_refills(const struct fuse_inode_io *io);
 void invalidate_inode(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg),
                       void *done_arg);
 void invalidate_entry(void *arg, uint64_t parent, const char *name, void (*done)(void *done_arg), void *done_arg);
+/* Whether a truncation of @ino must fail at once, because an earlier one has blocked an invalidation that is still running. */
+bool invalidation_refuses_truncation(struct tc_mount *m, uint64_t ino);
 void io_begin(struct fop *op); /* a READ or WRITE came */
 void io_end(struct fop *op);   /* its answer was written */
 /*

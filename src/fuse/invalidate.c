@@ -10,7 +10,8 @@
  *  - under a WRITE in flight all pages may be up to date, or one may be locked and is not. So its range is a piece
  *    of its own, which is given up when its thread is seen to sleep. So is that of a READ which a
  *    previous daemon may have answered;
- *  - the writeback of a mapping is simply waited for, because nothing delays its answer;
+ *  - the writeback of a mapping is simply waited for, because nothing delays its answer. A truncation keeps the kernel from sending it,
+ *    so one that blocks a piece after the caching window has closed is made to fail (PROTOCOL 8.3);
  *  - a request that arrives meanwhile supersedes each piece it overlaps: the piece's thread may hang on it
  *    until it is answered, and new pieces do the rest of the range around it;
  *  - the range of a READ that was answered meanwhile is done once more before the end, as its pages may
@@ -36,6 +37,7 @@
 /* A piece that may hang: looked at so often, one after the other, it slept each time. */
 #define LOOK_EVERY_NS NS_PER_MS
 #define LOOKS_ASLEEP 3
+#define LOOKS_BLOCKED 10 /* before a truncation fails, so that a short wait for a clean page is not mistaken for writeback */
 #define LOOKS_BLIND 20
 #define READER_LOOK_NS (NS_PER_MS / 10)
 
@@ -48,6 +50,8 @@ struct inval {
     struct ranges again;
     struct env_task end_task;
     bool pages;
+    bool expired; /* The caching window has been closed while it ran. */
+    bool blocked; /* A truncation has been made to fail for it. */
     uint64_t removed_at; /* when its last piece ended */
     struct env_timer end_timer;
     struct inval *prev, *next;
@@ -130,7 +134,7 @@ static void piece_run(struct env_job *j)
     fuse_ino_t nodeid = nodeid_of(p->m, p->ino);
     uint64_t len = p->range.end - p->range.start;
 
-    if (p->may_hang && atomic_load(&p->stat) == 0)
+    if (p->look_timer.fn && atomic_load(&p->stat) == 0)
         atomic_store(&p->stat, open("/proc/thread-self/stat", O_RDONLY | O_CLOEXEC));
     if (p->name)
         p->result = fuse_lowlevel_notify_inval_entry(p->m->se, nodeid, p->name, strlen(p->name));
@@ -196,6 +200,54 @@ static void piece_end(struct inval_piece *p)
     piece_free(p);
 }
 
+/* Does its thread sleep in the kernel as one does that waits for a page? If that cannot be seen: so it seems, after a while. */
+static bool piece_sleeps(const struct inval_piece *p)
+{
+    int fd = atomic_load(&p->stat);
+
+    return fd > 0 ? notify_thread_sleeps(fd) : fd < 0 && p->looks > LOOKS_BLIND;
+}
+
+/* The inode's lock admits one truncation at a time. */
+static struct fop *truncation_of(const struct tc_mount *m, uint64_t ino)
+{
+    struct fop *op = m->ops;
+
+    while (op && !(op->truncates && op->ino == ino))
+        op = op->next;
+    return op;
+}
+
+static void piece_watch(struct env_timer *t)
+{
+    struct inval_piece *p = container_of(t, struct inval_piece, look_timer);
+    struct fop *op;
+
+    if (!p->inval)
+        return;
+    env_timer_set(p->m->env, t, env_now(p->m->env) + LOOK_EVERY_NS);
+    p->inval->expired = p->inval->expired || (p->m->client && tc_caching_expired(p->m->client));
+    op = p->inval->expired ? truncation_of(p->m, p->ino) : NULL;
+    p->looks++;
+    p->asleep = op && piece_sleeps(p) ? p->asleep + 1 : 0;
+    if (p->asleep >= LOOKS_BLOCKED && op->call) {
+        p->inval->blocked = true;
+        tc_client_abandon(op->call, op->restored);
+    }
+}
+
+/* Between two truncations the kernel may write back only one page, so a caller that repeats its call must not cause a wait each time. */
+bool invalidation_refuses_truncation(struct tc_mount *m, uint64_t ino)
+{
+    const struct fuse_inode_io *io;
+    const struct inval *v;
+
+    HASH_FIND(hh, m->io, &ino, sizeof(ino), io);
+    for (v = io ? io->invals : NULL; v && !v->blocked; v = v->next)
+        ;
+    return v != NULL;
+}
+
 static void pieces_start(struct tc_mount *m)
 {
     while (m->pieces_waiting && m->pieces_running < PIECES_RUNNING_MAX) {
@@ -208,6 +260,8 @@ static void pieces_start(struct tc_mount *m)
         }
         p->counted = true;
         m->pieces_running++;
+        p->look_timer.fn = piece_watch;
+        env_timer_set(m->env, &p->look_timer, env_now(m->env) + LOOK_EVERY_NS);
         env_job_submit(m->env, &m->pages_queue, &p->job);
     }
 }
@@ -242,14 +296,6 @@ static void piece_again(struct env_timer *t)
         piece_submit(p);
     else /* superseded while it waited */
         piece_end(p);
-}
-
-/* Does its thread sleep in the kernel as one does that waits for a page? If that cannot be seen: so it seems, after a while. */
-static bool piece_sleeps(const struct inval_piece *p)
-{
-    int fd = atomic_load(&p->stat);
-
-    return fd > 0 ? notify_thread_sleeps(fd) : fd < 0 && p->looks > LOOKS_BLIND;
 }
 
 /* A page that is locked under a WRITE is not up to date: once its thread is seen to wait, nothing else is to be waited for. */

@@ -168,6 +168,11 @@ static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_s
         set.mask |= SET_KILL_PRIV;
     op->file = fi && (set.mask & SET_SIZE) ? tc_file_of(op->m->client, fi->fh) : NULL;
     op->truncates = set.mask & SET_SIZE;
+    op->restored = op->m->handling_restored;
+    if (op->truncates && invalidation_refuses_truncation(op->m, op->ino)) {
+        reply_status(op, -TC_E_INTR);
+        return;
+    }
     if (op->truncates && set.size == 0) {
         set.deleter.uid = caller_of(req).uid;
         set.has_deleter = set.deleter.uid != ID_UNKNOWN;

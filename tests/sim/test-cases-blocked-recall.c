@@ -34,11 +34,23 @@ struct notification {
     void *arg;
 };
 
+/* Like the FUSE daemon, this gives the truncation up once the caching window has closed. */
+static void truncation_blocks(const struct mapper *m)
+{
+    struct tc_client *c = t.s.c->clients[m - t.mappers].tc;
+
+    for (struct tc_call *call = c->calls.all; call && tc_caching_expired(c); call = call->next) {
+        if (call->kind->op == MOUNT_OP_SETATTR)
+            tc_client_abandon(call, false);
+    }
+}
+
 static void notification_runs(struct env_timer *timer)
 {
     struct notification *n = container_of(timer, struct notification, timer);
 
     if (n->pages && n->m->has_pages && n->m->truncates) {
+        truncation_blocks(n->m);
         env_timer_set(n->m->env, timer, env_now(n->m->env) + NOTIFY_NS);
         return;
     }
@@ -111,6 +123,20 @@ static void overwrite(struct actor *a)
 {
     ck_assert_int_eq(a_write(a, t.s.f, "b", 1, 0, false), 0);
     check_no_other_pages(a);
+    t.running--;
+}
+
+/* The next change needs no request for the lease. */
+static void take_write_lease(struct actor *a)
+{
+    ck_assert_int_eq(a_write(a, t.mappers[FIRST].file, "c", 1, 0, false), 0);
+    t.running--;
+}
+
+static void write_beyond_truncation(struct actor *a)
+{
+    ck_assert_int_eq(a_write(a, t.mappers[FIRST].file, "c", 1, SHORTER, false), 0);
+    ck_assert_int_eq(a_fsync(a, t.mappers[FIRST].file), 0);
     t.running--;
 }
 
@@ -194,6 +220,7 @@ START_TEST(truncation_overtakes_although_reports_are_lost)
 END_TEST
 
 /* A leader of 0.4.0 ignores the reports. */
+/* Promise: truncate-interrupted */
 START_TEST(truncation_that_cannot_overtake_fails_without_effect)
 {
     begin(1);
@@ -252,11 +279,65 @@ START_TEST(pages_do_not_outlive_a_list_that_is_lost)
 }
 END_TEST
 
+static void cut_first_off(bool on)
+{
+    scene_cut(&t.s, FIRST, true, true, on);
+}
+
+/* Promise: strict-pages */
+START_TEST(unsent_truncation_is_refused_in_an_outage)
+{
+    begin(1);
+    cut_first_off(true);
+    start(FIRST, truncate_file);
+    start(WRITER, overwrite);
+    (void)finish();
+    ck_assert_int_eq(t.mappers[FIRST].status, -TC_E_INTR);
+    cut_first_off(false);
+    ck_assert_uint_eq(final_size(), LEN);
+}
+END_TEST
+
+/* Its unflushed data keeps the client from returning the lease. */
+START_TEST(pages_do_not_outlive_a_write_lease)
+{
+    begin(1);
+    start(FIRST, take_write_lease);
+    (void)finish();
+    t.s.holds[0] = (struct hold){.type = MSG_WRITE, .kind = WIRE_REQUEST, .ns = UINT64_MAX, .times = 1000};
+    cut_first_off(true);
+    start(WRITER, overwrite);
+    (void)finish();
+}
+END_TEST
+
+/* The session resumes while the truncation is still on its way. */
+START_TEST(truncation_that_timed_out_precedes_later_writes)
+{
+    begin(1);
+    start(FIRST, take_write_lease);
+    (void)finish();
+    t.s.holds[0] = (struct hold){.type = MSG_SETATTR, .kind = WIRE_REQUEST, .ns = UINT64_MAX, .times = 1000};
+    cut_first_off(true);
+    start(FIRST, truncate_file);
+    (void)finish();
+    ck_assert_int_eq(t.mappers[FIRST].status, -TC_E_DEADLINE);
+    start(FIRST, write_beyond_truncation);
+    cut_first_off(false);
+    scene_run(&t.s, 1000);
+    t.s.holds[0].times = 0;
+    (void)finish();
+    ck_assert_uint_eq(final_size(), SHORTER + 1);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {truncation_overtakes_the_writer, truncation_overtakes_although_reports_are_lost,
                                   truncation_that_cannot_overtake_fails_without_effect, two_truncations_end,
-                                  truncation_does_not_delay_a_failover, pages_do_not_outlive_a_list_that_is_lost};
+                                  truncation_does_not_delay_a_failover, pages_do_not_outlive_a_list_that_is_lost,
+                                  unsent_truncation_is_refused_in_an_outage, pages_do_not_outlive_a_write_lease,
+                                  truncation_that_timed_out_precedes_later_writes};
 
     return cases_run("blocked-recall", tests, ARRAY_SIZE(tests));
 }

@@ -22,6 +22,7 @@ struct inode_recall {
     bool yields;                                       /* That release is for a client that is about to write, and does the same. */
     bool overdue;                                      /* Writers have delayed it for too long, and must not wait under the lease. */
     unsigned truncations;                              /* in progress; the kernel blocks writeback during them */
+    unsigned abandoned;                                /* truncations that have failed, but whose requests are in flight */
     bool paused;                                       /* The recall waits until they have ended, and holds back reads. */
     uint64_t blocked_since;                            /* when it first paused, or 0 */
     struct env_timer blocked_timer;

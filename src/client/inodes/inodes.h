@@ -690,6 +690,8 @@ bool lease_x_held(struct tc_client *c, const struct inode *i); /* X, and it was 
 /* False: held, go on. True: the call waits (or failed): return from the tick. */
 bool lease_need_s(struct tc_call *call, struct inode *i);
 bool lease_need_x(struct tc_call *call, struct inode *i);
+/* Returns true if @call waits for the outcome of a truncation that has failed but may still take effect (PROTOCOL 8.3). */
+bool abandoned_truncation_waits(struct tc_call *call, struct inode *i);
 /* @i is unclean, and the key may not have X: @call waits, to look again whether the servers have compared the copies (PROTOCOL 12.3). */
 void lease_wait_clean(struct tc_call *call, struct inode *i);
 /* A grant in an answer; @r: the request it answers. True: what the answer says may be cached under the lease held now. */

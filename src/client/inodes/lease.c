@@ -87,6 +87,13 @@ bool lease_unbroken(struct tc_client *c, const struct inode *i, uint64_t breaks)
     return i->x ? lease_x_held(c, i) : (i->held & LEASE_S) && session_caching(&c->link);
 }
 
+bool abandoned_truncation_waits(struct tc_call *call, struct inode *i)
+{
+    if (i->recall.abandoned > 0)
+        call_wait(call, &i->wq);
+    return i->recall.abandoned > 0;
+}
+
 bool lease_need_s(struct tc_call *call, struct inode *i)
 {
     struct tc_client *c = call->c;
@@ -95,6 +102,8 @@ bool lease_need_s(struct tc_call *call, struct inode *i)
         call_finish(call, -TC_E_STALE);
         return true;
     }
+    if (abandoned_truncation_waits(call, i))
+        return true;
     if (i->recall.paused) {
         call_wait(call, &i->wq);
         return true;
@@ -118,6 +127,8 @@ bool lease_need_x(struct tc_call *call, struct inode *i)
 {
     struct tc_client *c = call->c;
 
+    if (abandoned_truncation_waits(call, i))
+        return true;
     if (lease_x_ok(c, i))
         return false;
     if (lost_lease_wait(call, i))

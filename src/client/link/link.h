@@ -176,6 +176,7 @@ struct link { // NOLINT(clang-analyzer-optin.performance.Padding): there is one 
     uint64_t want_gen_term, want_gen_n; /* the generation that is being entered */
     bool listing;
     uint64_t term_seen;
+    uint64_t started;                 /* when this process began to open or resume its session */
     uint64_t caching_sent;            /* when the last answered keepalive that extended the caching window was sent */
     uint64_t own_changes;             /* counts the changes of inodes that the leader has confirmed */
     uint64_t forgotten_change;        /* the last of those whose inode has been evicted (PROTOCOL 2.5) */

@@ -226,6 +226,7 @@ void session_start(struct link *l)
     l->map_timer.fn = map_tick;
     l->nonce = env_random(l->env) | 1;
     l->incarnation = 1;
+    l->started = env_now(l->env);
     if (l->calls->wait_ns != UINT64_MAX)
         env_timer_set(l->env, &l->ready_timer, env_now(l->env) + l->calls->wait_ns);
     l->time_offset = (int64_t)env_realtime(l->env) - (int64_t)env_now(l->env);

@@ -171,6 +171,7 @@ struct setattr_call {
     struct entry_call e;
     struct setattr_req set;
     bool sent;
+    bool abandoned;     /* It counts in inode_recall.abandoned. */
     bool to_open;       /* a truncate that is part of an open */
     bool undoes;        /* tc_undo_write() */
     bool unseen;        /* tc_truncate_unseen(), which may turn out to be an ordinary truncation */

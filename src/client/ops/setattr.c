@@ -69,6 +69,7 @@ static void setattr_done(struct rpc *r, int status, const void *res)
     bool truncate = s->set.mask & SET_SIZE, cacheable = false;
 
     call->busy = false;
+    i->recall.abandoned -= s->abandoned;
     if (truncate && i->getting == LEASE_X && !s->epoch)
         lease_set_getting(i, 0);
     if (truncate && (status != 0 || !e->has_attr)) { /* it had no effect, so blocks may be sent again */
@@ -111,6 +112,10 @@ static void setattr_done(struct rpc *r, int status, const void *res)
             i->x->rec->meta_dirty = x_differs(i->x->rec);
         }
         inode_take_attr(c, i, &e->attr, cacheable, true);
+        if (truncate && call->answered) { /* The kernel got an error, so it has kept its size and its pages. */
+            kernel_size_expired(c, i);
+            outside_discard(c, i, s->set.size, UINT64_MAX);
+        }
     }
     waitq_wake(&i->wq);
     waitq_wake(&i->io_wq);
@@ -281,6 +286,8 @@ static void setattr_tick(struct tc_call *call)
         call_finish(call, -TC_E_INTR);
         return;
     }
+    if (abandoned_truncation_waits(call, i))
+        return;
     if (s->undoes ? change_waits(call, NULL, NULL) : attr_change_waits(call)) /* No application would see the error of an undo. */
         return;
     if (!(s->set.mask & SET_SIZE) && (lost_lock_refuses(call) || bulk_setattr_waits(call, i)))
@@ -318,9 +325,12 @@ static void setattr_tick(struct tc_call *call)
 
 static void setattr_answer(struct tc_call *call, int status)
 {
-    const struct setattr_call *s = container_of(call, struct setattr_call, e.call);
+    struct setattr_call *s = container_of(call, struct setattr_call, e.call);
     bool incomplete = s->undoes && (status == -TC_E_CHANGED || (status == 0 && s->set.size != s->undo_to));
 
+    s->abandoned = (s->set.mask & SET_SIZE) && s->sent && call->busy;
+    if (s->abandoned)
+        call->ino->recall.abandoned++;
     if (s->undoes && call->ino)
         size_bounds_write_ended(&call->ino->kernel.size);
     entry_answer(call, incomplete ? -TC_E_IO : status);

@@ -150,6 +150,53 @@ def strict_pages(c, a, b):
     strict.umount()
 
 
+def cached_pages(mapping):
+    pages = ctypes.create_string_buffer(len(mapping) // PAGE)
+    checked(libc.mincore(ctypes.byref(ctypes.c_char.from_buffer(mapping)), ctypes.c_size_t(len(mapping)), pages))
+    return sum(page & 1 for page in pages.raw)
+
+
+@suite.case
+def pages_in_outage(c, a, b):
+    """No page outlives its lease. A truncation fails only if it blocks the invalidation of dirty pages."""
+    def truncate_once(name):
+        return ctypes.get_errno() if libc.ftruncate(fds[name], ctypes.c_int64(PAGE)) else 0
+
+    def write_on():
+        while not done.wait(0.05):
+            os.pwrite(fds['written'], b'o', 0)
+
+    names, size, done = ('unsent', 'sent', 'repeated', 'clean', 'written'), 64 * PAGE, threading.Event()
+    for name in names:
+        write('%s/%s' % (b, name), 'o' * size)
+    with contextlib.ExitStack() as stack, ThreadPoolExecutor(8) as pool:
+        fds = {name: stack.enter_context(opened('%s/%s' % (a, name))) for name in names}
+        maps = {name: stack.enter_context(mmap.mmap(fds[name], size)) for name in names}
+        assert all(mapping[:] == b'o' * size for mapping in maps.values())
+        os.ftruncate(fds['sent'], size)  # This takes the write lease, so the next truncation is sent at once.
+        os.pwrite(fds['written'], b'o', 0)
+        for name in names[:3]:
+            maps[name][::PAGE] = b'm' * 64
+        with stopped(*(c.daemons['meta-%d' % n] for n in (1, 2, 3))):
+            calls = {name: pool.submit(truncate_once, name) for name in ('unsent', 'sent', 'clean')}
+            calls['repeated'], writer = pool.submit(os.ftruncate, fds['repeated'], PAGE), pool.submit(write_on)
+            try:
+                for name in names:  # Promise: strict-pages
+                    wait_until('the invalidation of "%s"' % name, lambda: cached_pages(maps[name]) <= (name == 'written'), 20)
+            finally:
+                done.set()
+            errors = calls['unsent'].result(60), calls['sent'].result(60)
+            later = pool.submit(os.pwrite, fds['sent'], b'w', 2 * PAGE)
+        assert errors[0] == errno.EINTR and errors[1] in (errno.ETIMEDOUT, errno.EINTR), errors  # Promise: truncate-interrupted
+        assert [call.result(60) for call in (calls['clean'], calls['repeated'], later, writer)] == [0, None, 1, None]
+        page = 'm' + 'o' * (PAGE - 1)
+        expected = {'unsent': page * 64, 'repeated': page, 'clean': 'o' * PAGE,
+                    'sent': page + '\0' * PAGE + 'w' if errors[1] == errno.ETIMEDOUT else page * 2 + 'w' + (page * 62)[1:]}
+        for name, content in expected.items():
+            assert os.pread(fds[name], 2 * size, 0).decode() == content and os.fstat(fds[name]).st_size == len(content), name
+            assert read('%s/%s' % (b, name)) == content, name
+
+
 # ---- locks ----
 
 @suite.case
@@ -437,7 +484,7 @@ CASES = [data_reaches_the_disks, directory_locks, deadlock_despite_signals, lock
          largest_atomic_appends, noappend, access_acl, reads_keep_the_access_time, future_mtime, parent_of_moved_directory,
          setgid_after_a_change, chown_without_ids, running_program, mount_point_is_renamed_or_deleted, notifications,
          unsupported_operations, smallest_clone, trash_keeps_data, snapshot_files, strict_pages, only_fsync_waits, synchronous_metadata,
-         no_quorum]
+         no_quorum, pages_in_outage]
 
 
 def main():
