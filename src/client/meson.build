@@ -83,6 +83,7 @@ client_sources = files(
   'writeback/delegation_request.c',
   'writeback/local_ops.c',
   'writeback/lost_ops.c',
+  'writeback/restrictions.c',
   'writeback/unsaved.c',
   'writeback/delegation.c',
   'writeback/bulk_change.c',

@@ -600,6 +600,44 @@ START_TEST(discarded_write_does_not_show_in_the_size) /* Promise: same-state */
 }
 END_TEST
 
+static void write_after_hiding(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct tc_file *outside;
+    uint8_t data[LEN];
+    uint64_t dir;
+
+    memset(data, 'x', sizeof(data));
+    ck_assert_int_eq(a_lookup(a, s->ino, "a"), 0);
+    ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &outside), 0);
+    ck_assert_int_eq(a_lookup(a, s->ino, "s"), 0);
+    dir = a->ino;
+    ck_assert_int_eq(a_lookup(a, dir, "old"), 0);
+    ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &s->f), 0);
+    ck_assert_int_eq(a_chmod(a, dir, 0744), 0);
+    s->status = a_write(a, s->f, data, LEN, 0, false);
+    ck_assert_int_eq(a_write(a, outside, data, LEN, 0, false), 0);
+    s->replaced = true;
+}
+
+START_TEST(secret_is_written_only_in_a_hidden_directory) /* Promise: disconnected-metadata */
+{
+    for (int contradicted = 0; contradicted < 2; contradicted++) {
+        struct scene s = {0};
+
+        begin(&s, NONE);
+        ck_assert_int_eq(script_run(&s, HOLDER, "put s/old o; sync"), 0);
+        scene_cut(&s, HOLDER, true, true, true);
+        actor_new(&s.c->clients[HOLDER], write_after_hiding, &s);
+        ck_assert_int_eq(script_run(&s, OTHER, contradicted ? "utimes s" : "ls s"), 0);
+        reconnect(&s);
+        listing_is(&s, "ls s", contradicted ? "old=o" : "old=x");
+        ck_assert(s.replaced && s.status == (contradicted ? -TC_E_IO : 0));
+        cluster_free(s.c);
+    }
+}
+END_TEST
+
 /* One commit verifies all the write leases after the outage, and follows the operation that is lost. */
 START_TEST(loss_leaves_other_leases_alone)
 {
@@ -810,6 +848,7 @@ int main(void)
                                   contradiction_follows_a_move, published_file_has_its_data, resending_needs_no_storage_node,
                                   moved_file_can_still_be_contradicted, waiting_overwrite_fails, secret_is_lost_with_its_protection,
                                   fsync_waits_for_earlier_operations, loss_is_reported_without_a_lookup,
+                                  secret_is_written_only_in_a_hidden_directory,
                                   secret_is_written_only_under_its_protection, discarded_write_does_not_show_in_the_size,
                                   sent_deletion_fails_after_another_loss, earlier_commit_does_not_hold_back_the_data,
                                   resending_clients_do_not_wait_for_each_other, unsent_deletion_fails};

@@ -94,7 +94,7 @@ static void clone_tick(struct tc_call *call)
         call_finish(call, -TC_E_OPNOTSUPP);
         return;
     }
-    if (writeback_wait(call, to->restricted_by) || unsaved_waits(call, to) || unsaved_waits(call, from) || lease_need_s(call, from))
+    if (restriction_wait(call, to) || unsaved_waits(call, to) || unsaved_waits(call, from) || lease_need_s(call, from))
         return;
     inode_attr(to, &a);
     if (!is_worth(k, a.size)) {

@@ -395,7 +395,7 @@ static void write_tick(struct tc_call *call)
         call_finish(call, -TC_E_IO);
         return;
     }
-    if (file_refuses(call) || (!call->entered && writeback_wait(call, i->restricted_by)))
+    if (file_refuses(call) || (!call->entered && restriction_wait(call, i)))
         return;
     if (append_waits(w) || write_enter_for(w) || append_decide(w))
         return;

@@ -272,12 +272,6 @@ static int local_rename(struct local_op *h, const struct rename_req *req)
     return r;
 }
 
-static bool restricts_reading(const struct attr *a, const struct setattr_req *req)
-{
-    return ((req->mask & SET_MODE) && (a->mode & ~req->mode & (S_IRGRP | S_IROTH))) || ((req->mask & SET_UID) && req->uid != a->uid) ||
-           ((req->mask & SET_GID) && req->gid != a->gid);
-}
-
 static int local_setattr(struct local_op *h, const struct setattr_req *req)
 {
     struct inode *i = inode_find(h->c, req->ino);
@@ -288,8 +282,8 @@ static int local_setattr(struct local_op *h, const struct setattr_req *req)
         return ASK_LEADER;
     if (req->has_guard && !guard_covers_inode(&req->guard, h->attrs[NS_INODE], req))
         return -TC_E_CHANGED;
-    if (restricts_reading(&i->attr, req))
-        i->restricted_by = h->change & ~CHANGE_LOCAL;
+    if (restricts_access(&i->attr, req))
+        restriction_logged(h->c, i, h->change & ~CHANGE_LOCAL);
     if (i->own)
         delegation_used(h->c, i);
     else if (!i->x)

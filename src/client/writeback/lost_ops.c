@@ -69,15 +69,6 @@ static void unmake(struct tc_client *c, struct inode *i)
     waitq_wake(&i->io_wq);
 }
 
-/* A program that has just restricted access to @i may be about to write a secret. */
-static void writers_fail(const struct inode *i)
-{
-    for (struct tc_file *f = i->files; f; f = f->next) {
-        if (f->flags & TC_OPEN_WRITE)
-            file_fails(f, -TC_E_IO, true);
-    }
-}
-
 /* The names point into the log. */
 static struct ns_operands record_operands(const struct writeback_record *r)
 {
@@ -139,7 +130,7 @@ static void record_lose(struct tc_client *c, const struct writeback_record *r)
         if (changes)
             tell(c, i);
         if (r->number == i->restricted_by)
-            writers_fail(i);
+            restriction_lost(c, i);
         if (r->type == MSG_SETATTR && r->ino)
             tell_ancestors(c, inode_get(c, r->ino));
         if (i->making && r->type == MSG_MAKE && r->ino == i->ino)
@@ -158,6 +149,7 @@ void writeback_skip(struct tc_client *c, const struct writeback_record *r)
     LOG_ERR("client", "an asynchronous metadata operation was lost, because another client has taken over its volume", "type=%s dir=%lu",
             msg_name(r->type), (unsigned long)r->touched[0]);
     record_lose(c, r);
+    restrictions_enforce(c);
     delegation_end_all(c);
 }
 
@@ -169,6 +161,7 @@ static void loss_announce(struct tc_client *c, const struct writeback_record *fi
     LOG_ERR("client", "asynchronous metadata operations were lost after they had been acknowledged to applications",
             "error=%s lost=%u first=%s ino=%lu dir=%lu", tc_error_name(status), n, msg_name(first->type), (unsigned long)first->ino,
             (unsigned long)first->touched[0]);
+    restrictions_enforce(c);
     rpc_operation_lost(&c->link, first->number);
     s->lost_to = s->log->next;
     s->breaks++;

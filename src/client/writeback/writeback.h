@@ -89,6 +89,11 @@ struct writeback_sync writeback_sync_begin(const struct tc_client *c);
 bool writeback_sync_failed(struct tc_client *c, const struct writeback_sync *sync);
 bool writeback_take_loss(struct tc_client *c, struct inode *d); /* Returns true once after operations in @d were lost. */
 
+/* ---- restrictions.c ---- */
+
+/* Like writeback_wait(), for the pending changes that may hide @i or a directory above it from someone. */
+bool restriction_wait(struct tc_call *call, const struct inode *i);
+
 /* ---- writeback_takeover.c: these have no effect in a client without takeover state ---- */
 
 bool writeback_is_inherited(struct takeover_mem *k); /* whether a previous daemon has used asynchronous metadata */

@@ -71,6 +71,8 @@ struct writeback { // NOLINT(clang-analyzer-optin.performance.Padding): there is
     uint64_t doubt_to; /* The operations below this number may rely on a lease that was revoked. */
     uint64_t lost_to; /* the number of the next operation when the last loss became known */
     struct loss_report report, reported; /* for the next batch, and in the one in flight */
+    uint64_t directory_restricted_by; /* restrictions.c: the last such operation on any directory */
+    bool directory_exposed;           /* One of those has just been lost. */
     uint64_t asks; /* changes that were sent to the leader instead */
     bool tell; /* The leader must be told of a loss, with an empty batch if necessary. */
     struct env_task task; /* sends the next batch */
@@ -130,3 +132,11 @@ void delegation_end_logged(struct tc_client *c, struct inode *d); /* The END ope
 void delegation_end_credited(struct tc_client *c, uint64_t index);
 void delegation_log_ends(struct tc_client *c); /* Appends END operations, as far as the log has space. */
 void delegation_ended(struct tc_client *c, struct inode *d, const struct stream_res *res); /* The END operation has been applied. */
+
+/* ---- restrictions.c ---- */
+
+bool restricts_access(const struct attr *a, const struct setattr_req *req);
+void restriction_logged(struct tc_client *c, struct inode *i, uint64_t op);
+/* The descriptors that can write @i fail. Those of the files below it fail in restrictions_enforce(), which must follow in the same step. */
+void restriction_lost(struct tc_client *c, struct inode *i);
+void restrictions_enforce(struct tc_client *c);

@@ -598,6 +598,7 @@ void writeback_session_ended(struct tc_client *c)
     s->n_behind = 0;
     s->want_inos = s->again = false;
     s->resend_incarnation = 0;
+    s->directory_restricted_by = 0;
     s->tell = s->report.n > 0;
     c->link.settled = s->doubt_to = s->lost_to = s->awaited = s->spent_index = s->first_epoch = 0;
     waitq_wake(&s->settled_wq);

@@ -276,7 +276,7 @@ static void record_restore(struct tc_client *c, const struct writeback_record *r
     if (r->type == MSG_MAKE) {
         make_restore(c, r);
     } else if (r->type == MSG_SETATTR) { /* The previous mode and owner are unknown. */
-        inode_get(c, r->touched[0])->restricted_by = r->number;
+        restriction_logged(c, inode_get(c, r->touched[0]), r->number);
     } else if (r->type == STREAM_OP_END) {
         struct inode *d = inode_get(c, r->ino);
 
