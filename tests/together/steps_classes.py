@@ -2,6 +2,7 @@
 """Steps for storage classes. Clients must not notice them, and the fragment files must decode to what the model has."""
 import collections
 import os
+import subprocess
 
 import allowances
 from cluster import wait_until
@@ -17,10 +18,21 @@ NAMES = ['archive', 'bulk']
 
 def change(rig, *args):
     """The leader refuses until it has heard from the servers that were just started. An attempt that timed out may have added the class."""
+    output = ''
+
     def accepted():
-        result = rig.tercet_as(ROOT, 'class', *args)
-        return result.returncode == 0 or (args[0] == 'add' and 'already' in result.stdout)
-    wait_until('tercet class %s succeeds' % ' '.join(args), accepted, PATIENCE)
+        nonlocal output
+        try:
+            result = rig.tercet_as(ROOT, 'class', *args)
+        except subprocess.TimeoutExpired as hung:
+            output = 'It did not exit.\n' + (hung.stdout or b'').decode(errors='replace')
+            return False
+        output = result.stdout
+        return result.returncode == 0 or (args[0] == 'add' and 'already' in output)
+    try:
+        wait_until('tercet class %s succeeds' % ' '.join(args), accepted, PATIENCE)
+    except TimeoutError as error:
+        raise TimeoutError('%s\n%s%s' % (error, output, rig.tercet_as(ROOT, 'class', 'list', '--json').stdout)) from None
 
 
 @step('classes', 1, name=NAMES, k=[1, 2])
