@@ -130,6 +130,72 @@ START_TEST(trims_and_deleted_snapshots_are_noted)
 }
 END_TEST
 
+/* Overwrites a new file and truncates it to zero. The write to the last replica is held back by the trap that it returns. */
+static struct trap *truncate_before_a_write(uint64_t class_id, bool striped)
+{
+    struct trap *late;
+
+    scene.ino = file_create("f", 4);
+    if (striped)
+        OK(encode_on(1, scene.ino, 0, class_id));
+    late = trap_set((struct trap){.type = MSG_WRITE, .to = REPLICAS});
+    file_write(scene.ino, 0, 4);
+    trap_stop(late);
+    file_truncate(scene.ino, 0);
+    run_ms(3000);
+    return late;
+}
+
+/* The other replicas have trimmed the chunk, so they do not copy its versions before their next full comparison. */
+static void await_end_of_failures(uint64_t class_id)
+{
+    run_ms(5000);
+    FAILS(AGAIN, encode_on(1, scene.ino, 0, class_id));
+    ck_assert_uint_gt(rows("we"), 0);
+    finders_enable(true);
+    await_tidy();
+    await_entries(0);
+}
+
+/* The last replica cannot trim the late versions, because a later truncation has replaced their record, and a snapshot lies in between. */
+static void strand_versions(bool striped)
+{
+    const uint64_t archive = stripes_start((struct stripes_setup){.k = 2, .m = 1, .manual = true});
+    struct trap *late = truncate_before_a_write(archive, striped);
+
+    snapshot_take("s");
+    file_write(scene.ino, 4, 1);
+    file_truncate(scene.ino, 0);
+    run_ms(3000);
+    trap_release(late);
+    await_end_of_failures(archive);
+}
+
+START_TEST(a_stranded_version_does_not_stall_its_span)
+{
+    strand_versions(false);
+}
+END_TEST
+
+START_TEST(a_stranded_version_does_not_keep_a_dead_stripe)
+{
+    strand_versions(true);
+}
+END_TEST
+
+START_TEST(truncated_history_is_trimmed_and_not_spread)
+{
+    const uint64_t archive = stripes_start((struct stripes_setup){.k = 2, .m = 1, .manual = true});
+    const struct trap *copies = trap_set((struct trap){.type = MSG_WRITE, .from = REPLICAS, .pass = true});
+
+    trap_release(truncate_before_a_write(archive, true));
+    snapshot_take("s");
+    file_write(scene.ino, 0, 4);
+    await_end_of_failures(archive);
+    ck_assert_uint_eq(copies->caught, 0);
+}
+END_TEST
+
 START_TEST(entries_survive_a_power_cut)
 {
     uint64_t merged, journaled;
@@ -492,7 +558,8 @@ int main(void)
         a_missed_command_is_made_up_for, a_scrub_finds_a_renamed_file, holders_empty_a_closed_layout, the_list_ends_with_the_last_layout,
         requests_share_the_next_round, a_silent_encoder_is_passed_over, a_long_list_waits_for_free,
         a_long_outage_costs_little, a_salvage_starts_a_walk, nobody_waits_for_an_encoder_with_a_hung_disk,
-        a_walk_finds_a_sparse_file_with_history,
+        a_walk_finds_a_sparse_file_with_history, a_stranded_version_does_not_stall_its_span,
+        a_stranded_version_does_not_keep_a_dead_stripe, truncated_history_is_trimmed_and_not_spread,
     };
 
     return cases_run("finder", tests, ARRAY_SIZE(tests));

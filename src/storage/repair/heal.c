@@ -209,7 +209,8 @@ static void pass_end(struct heal_work *w)
         record_loss(w);
         return;
     }
-    if (!w->unsure && !w->in_doubt && !w->h->from_epoch && map_is_voter(&w->s->map->pgs[w->h->key.pg], w->s->id.store))
+    if (!w->unsure && !w->in_doubt && !w->h->from_epoch && !w->h->only_gives &&
+        map_is_voter(&w->s->map->pgs[w->h->key.pg], w->s->id.store))
         chunk_store_compared(w->s->cs, &w->h->key);
     finish(w, w->unsure ? -TC_E_UNKNOWN_BLOCK : 0);
 }
@@ -335,6 +336,7 @@ void heal_start(struct heal *h)
     ASSERT(h->key.pg < s->map->pg_count && !h->key.gen);
     ASSERT(!(h->idle || h->accepted) || (h->mode == HEAL_LOCAL && !h->unsettled));
     ASSERT(h->idle || !h->clean);
+    ASSERT(!h->only_gives || (h->mode == HEAL_ALL && h->unsettled));
     h->lost = false;
     w->must_copy = h->mode == HEAL_LOCAL && map_must_copy(pg, s->id.store);
     w->h = h;
@@ -355,6 +357,28 @@ void heal_start(struct heal *h)
     for (unsigned i = 0; i < pg->n_next && h->mode == HEAL_ALL; i++)
         party_add(w, pg->next[i], true);
     look(w);
+}
+
+static void on_healed(struct heal *h, int status)
+{
+    fiber_complete(h->arg, status, (struct fiber_reply){0});
+}
+
+static void heal_free(void *h)
+{
+    heal_cancel(h);
+    free(h);
+}
+
+int heal_and_wait(struct fiber *f, struct heal how)
+{
+    struct heal *h = fiber_hold(f, heal_free, tc_malloc(sizeof(*h)));
+
+    *h = how;
+    h->done = on_healed;
+    h->arg = f;
+    heal_start(h);
+    return fiber_await(f);
 }
 
 bool heal_is_recording(const struct heal *h)

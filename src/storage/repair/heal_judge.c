@@ -95,6 +95,8 @@ static struct party *holder_of(struct heal_work *w, uint32_t b)
 static void lack(struct heal_work *w, struct party *t, uint32_t b)
 {
     ASSERT(t->target && (w->newest[b].kind == RUN_DATA || w->newest[b].kind == RUN_ZERO));
+    if (w->h->only_gives && !holder_of(w, b)->self)
+        return;
     t->lacks[b] = t->lacks_any = true;
     if (w->newest[b].kind == RUN_DATA) {
         struct party *from = holder_of(w, b);

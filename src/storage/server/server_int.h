@@ -420,6 +420,7 @@ struct heal {
     enum heal_mode mode;
     uint64_t from_epoch; /* blocks of older versions are left alone */
     uint64_t pg_epoch;
+    bool only_gives; /* With HEAL_ALL, this copies only the versions that this node has. */
     bool unsettled; /* writes may be half acknowledged: leave alone what is unknown here without its version */
     /* The leader has confirmed that no writer is left, and nothing has become corrupt since. The caller may clear these at any time. */
     bool idle;  /* A corrupt version that a read quorum lacks may be forgotten (PROTOCOL 4.9). */
@@ -431,6 +432,7 @@ struct heal {
     struct heal_work *work;
 };
 void heal_start(struct heal *h);
+TC_MUST_CHECK int heal_and_wait(struct fiber *f, struct heal how); /* It sets done() and arg itself. */
 void heal_cancel(struct heal *h); /* no done() comes */
 bool heal_is_recording(const struct heal *h); /* It is recording lost blocks, which the chunk store reports as corruption. */
 

@@ -150,34 +150,47 @@ static void round_failed(struct visit *v, int status)
     e->due += e->failures <= QUICK_RETRIES ? e->failures * NS_PER_S : 0;
 }
 
-static int trim_chunk(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t index, const struct ino_check_res *res)
+/*
+ * Trims this node's replica of a chunk. If the span is @stalled, it also trims the history, and then gives what is left to the replicas
+ * that lack it. It takes nothing from them, because they may not have trimmed yet, and garbage could then circulate forever.
+ */
+static int settle_chunk(struct fiber *f, struct storage_server *s, struct chunk_key key, const struct ino_check_res *res, bool stalled)
 {
-    const struct chunk_key key = {.pg = map_pg_of(s->map, ino, index), .ino = ino, .index = index};
     const struct replica_answers *all;
-    int r = look_at_replicas(f, s, ino, index, 0, &all);
+    const struct look *own = NULL;
+    int r = look_at_replicas(f, s, key.ino, key.index, 0, &all);
 
-    for (uint32_t i = 0; r == 0 && i < all->n; i++) {
-        const struct replica_answer *a = &all->of[i];
-
-        for (uint32_t t = 0; r == 0 && a->store == s->id.store && a->status == 0 && t < res->trims.n; t++) {
-            if (ino_trim_masks(&res->trims.items[t], index, a->look.blocks, BLOCKS_PER_CHUNK))
-                r = ino_trim_apply(f, s, &key, res, &res->trims.items[t]);
-        }
+    for (uint32_t i = 0; r == 0 && i < all->n; i++)
+        own = all->of[i].store == s->id.store && all->of[i].status == 0 ? &all->of[i].look : own;
+    if (!own || (!own->older && all_zeros((const uint8_t *)own->blocks, sizeof own->blocks)))
+        return r;
+    for (uint32_t t = 0; r == 0 && t < res->trims.n; t++) {
+        if ((stalled && own->older) || ino_trim_masks(&res->trims.items[t], key.index, own->blocks, BLOCKS_PER_CHUNK))
+            r = ino_trim_apply(f, s, &key, res, &res->trims.items[t]);
     }
+    if (r == 0 && stalled && own->older && !res->trims.n)
+        r = ino_trim_apply(f, s, &key, res, &(struct ino_trim){0});
+    if (r == 0 && stalled && !all->group.n_next && s->map->pgs[key.pg].epoch == all->group.epoch)
+        r = heal_and_wait(f, (struct heal){.s = s, .key = key, .mode = HEAL_ALL, .only_gives = true, .unsettled = true});
     return r;
 }
 
-/* Truncated blocks can return from a replica that trims later. Every round would then fail, at worst until the next scrub. */
-static void trim_span(struct fiber *f, struct visit *v)
+/* A truncated or superseded version can return to one replica. Every round would then fail until the next full comparison. */
+static void settle_span(struct fiber *f, struct visit *v)
 {
+    const bool stalled = v->e.failures > QUICK_RETRIES;
+    struct storage_server *s = v->d->s;
     struct ino_check_res res;
     int r = 0;
 
-    ino_check(f, v->d->s, &v->e.ino, 1, &res);
-    for (uint32_t i = 0; r == 0 && res.states.p[0] == INO_ALIVE && res.trims.n && i < SPAN_CHUNKS; i++) {
+    if (!stalled && !v->truncated)
+        return;
+    ino_check(f, s, &v->e.ino, 1, &res);
+    for (uint32_t i = 0; r == 0 && res.states.p[0] == INO_ALIVE && i < SPAN_CHUNKS; i++) {
+        const uint32_t index = v->e.span * SPAN_CHUNKS + i;
         const size_t mark = fiber_mark(f);
 
-        r = trim_chunk(f, v->d->s, v->e.ino, v->e.span * SPAN_CHUNKS + i, &res);
+        r = settle_chunk(f, s, (struct chunk_key){map_pg_of(s->map, v->e.ino, index), v->e.ino, index, 0}, &res, stalled);
         fiber_release(f, mark);
     }
 }
@@ -193,8 +206,8 @@ static void run_round(struct fiber *f, struct visit *v)
     d->urgent_asks += req.urgent;
     r = encoder_ask(f, d->s, req, &idle_in_s);
     d->urgent_asks -= req.urgent;
-    if (v->truncated && (r == -TC_E_AGAIN || r == -TC_E_NODATA))
-        trim_span(f, v);
+    if (r == -TC_E_AGAIN || r == -TC_E_NODATA)
+        settle_span(f, v);
     if (e->blocks) {
         d->pace.round_at = env_now(f->env);
         measure(f, v);

@@ -116,17 +116,6 @@ static int fetch_item(struct fiber *f, void *arg)
 
 /* ---- stubs that no stripe has ---- */
 
-static void on_healed(struct heal *h, int status)
-{
-    fiber_complete(h->arg, status, (struct fiber_reply){0});
-}
-
-static void heal_free(void *h)
-{
-    heal_cancel(h);
-    free(h);
-}
-
 static bool truncates_missing(const struct ino_trim *t, const struct stub_read *rd)
 {
     for (uint64_t b = 0; b < rd->count; b++) {
@@ -141,16 +130,13 @@ static int refresh_chunk(struct fiber *f, void *arg)
 {
     struct fetch *x = *(struct fetch **)arg;
     struct storage_server *s = x->q->s;
-    struct heal *h = fiber_hold(f, heal_free, tc_calloc(1, sizeof(*h)));
     struct ino_check_res res;
     int r;
 
     finder_note(s, x->rd.ino, x->rd.index / SPAN_CHUNKS);
     if (!map_is_voter(groups_find(groups_of_map(s->map), x->item->key.pg), s->id.store) || joined_has_leftovers(s, x->item->key.pg))
         return -TC_E_NOT_VOTER;
-    *h = (struct heal){.s = s, .key = x->item->key, .mode = HEAL_LOCAL, .unsettled = true, .done = on_healed, .arg = f};
-    heal_start(h);
-    r = fiber_await(f);
+    r = heal_and_wait(f, (struct heal){.s = s, .key = x->item->key, .mode = HEAL_LOCAL, .unsettled = true});
     ino_check(f, s, &x->rd.ino, 1, &res);
     for (uint32_t i = 0; i < res.trims.n && res.states.p[0] == INO_ALIVE; i++) {
         const struct ino_trim *t = &res.trims.items[i];
