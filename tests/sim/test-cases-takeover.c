@@ -537,7 +537,7 @@ static void extends_with_zeros(struct actor *a)
     ck_assert(actor_ready(a));
     ck_assert_int_eq(a_truncate(a, s->ino, LEN), 0);
     ck_assert_int_eq(read_file(a, LEN), 0);
-    ck_assert(a->len == LEN && a->data[SHORTER - 1] == 'a' && a->data[SHORTER] == 0);
+    ck_assert(a->len == LEN && a->data[0] == 'a' && a->data[SHORTER - 1] == 'a' && a->data[SHORTER] == 0);
     s->replaced = true;
 }
 
@@ -563,6 +563,50 @@ START_TEST(truncated_block_is_in_flight)
     scene_run(&s, 3000);
     actor_new(&s.c->clients[1], extends_with_zeros, &s);
     ck_assert(scene_wait(&s, &s.replaced, 10000));
+}
+END_TEST
+
+static void syncs_after_truncation(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(a_fsync(a, s->f), 0);
+    s->stale = true;
+}
+
+/* The same blocks are then fenced in an outage. The truncation takes effect before it, or afterwards with a new write lease. */
+START_TEST(truncated_blocks_are_fenced)
+{
+    for (int before = 0; before < 2; before++) {
+        struct scene s = {0};
+        struct client *cl;
+
+        begin(&s, 2);
+        cl = &s.c->clients[0];
+        it.len = LEN;
+        actor_new(cl, writer, &s);
+        ck_assert(scene_wait(&s, &s.written, 3000));
+        s.holds[0] = before ? (struct hold){MSG_SETATTR, WIRE_REPLY, cl->node, 500 * NS_PER_MS, 100}
+                            : (struct hold){MSG_SETATTR, WIRE_REQUEST, NULL, UINT64_MAX, 1000};
+        s.holds[1] = (struct hold){MSG_WRITE, WIRE_REQUEST, NULL, UINT64_MAX, 10000};
+        actor_new(cl, shortener, &s);
+        scene_run(&s, 50);
+        actor_new(&s.c->clients[1], any_reader, &s);
+        scene_run(&s, 800);
+        ck_assert(s.ended == before);
+        s.holds[1] = (struct hold){MSG_WRITE, WIRE_REPLY, cl->node, UINT64_MAX, 10000};
+        scene_cut(&s, 0, true, true, true);
+        scene_run(&s, 5000);
+        s.holds[0].times = 0;
+        scene_cut(&s, 0, true, true, false);
+        ck_assert(scene_wait(&s, &s.ended, 10000));
+        s.holds[1].times = 0;
+        actor_new(cl, syncs_after_truncation, &s);
+        ck_assert(scene_wait(&s, &s.stale, 10000));
+        actor_new(&s.c->clients[1], extends_with_zeros, &s);
+        ck_assert(scene_wait(&s, &s.replaced, 10000));
+        cluster_free(s.c);
+    }
 }
 END_TEST
 
@@ -1107,6 +1151,7 @@ int main(void)
                                   unknown_lock_lease,
                                   unlock_has_granted_the_lock_delegation,
                                   truncated_block_is_in_flight,
+                                  truncated_blocks_are_fenced,
                                   unknown_x,
                                   cluster_id_before_the_first_map,
                                   first_batch,

@@ -537,11 +537,9 @@ void dirty_drop(struct tc_client *c, struct inode *i)
 void dirty_truncate(struct tc_client *c, struct inode *i, uint64_t size)
 {
     uint64_t block = size / BLOCK_SIZE;
-    const struct flight *f = size % BLOCK_SIZE && !ext_find(i, block) ? flight_of(i, block) : NULL;
     struct extent *e;
 
-    if (f && !f->anew && !f->w.zero) /* A recall has sent it during the truncation, with the bytes beyond the new end. */
-        dirty_write(c, i, NULL, 0, BLOCK_SIZE - size % BLOCK_SIZE, size);
+    flights_supersede(c, i); /* A recall may have flushed during the truncation. */
     e = ext_find(i, block);
     if (size % BLOCK_SIZE && e && e->dirty && e->buf) {
         struct extent *last = tc_calloc(1, sizeof(*last));

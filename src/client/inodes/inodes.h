@@ -167,6 +167,7 @@ struct xlease {
     uint32_t cut_uid;    /* the user who made the deferred truncate, for the trash */
     bool truncating;     /* no block is sent */
     uint64_t truncating_since;
+    uint64_t passed_epoch; /* the epoch of an unanswered truncation for which a recall has stopped waiting, or 0 */
     uint32_t doubt;      /* as of this incarnation it may have been taken: not used before a commit says no; 0: it is ours */
     uint32_t sent_doubt; /* of the commit in flight */
     bool held_back;      /* counted in n_doubts */
@@ -847,6 +848,8 @@ void lost_lease_commit_done(struct tc_client *c, struct inode *i, const struct c
 void lost_lease_regained(struct tc_client *c, struct inode *i); /* i->x is new */
 void lost_lease_discard(struct tc_client *c, struct inode *i, int error);
 void lost_lease_redirty(struct tc_client *c, struct inode *i, const struct flight *f); /* it did not land */
+/* The epoch changes, and nothing would repeat a fenced write of the old one. The blocks in flight therefore become dirty again. */
+void flights_supersede(struct tc_client *c, struct inode *i);
 /* A truncate of ours that was under way under epoch @was has ended; @e: it was done. False: it is not about what is saved. */
 bool lost_lease_truncate_done(struct tc_client *c, struct inode *i, uint64_t was, const struct rpc *r, const struct entry_res *e);
 

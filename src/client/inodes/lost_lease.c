@@ -43,6 +43,7 @@ void lost_lease_retain(struct tc_client *c, struct inode *i)
     s->x = *i->x;
     s->x.doubt = 0;
     s->x.held_back = false;
+    s->x.truncating = s->x.truncating || (s->x.passed_epoch && s->x.passed_epoch == s->x.rec->epoch); /* Its reply judges the data. */
     s->gterm = i->gterm;
     s->gcount = i->gcount;
     s->ino = i;
@@ -191,7 +192,7 @@ static bool flight_outdated(const struct inode *i, const struct flight *f, uint6
         return true;
     DL_FOREACH2(*flights_near(i, block), o, near_next)
     {
-        if (o->ino == i && o->w.vseq > f->w.vseq && block >= o->first && block < o->first + o->w.count)
+        if (o->ino == i && o->w.vepoch == f->w.vepoch && o->w.vseq > f->w.vseq && block >= o->first && block < o->first + o->w.count)
             return true;
     }
     return false;
@@ -212,6 +213,17 @@ void lost_lease_redirty(struct tc_client *c, struct inode *i, const struct fligh
                         (size_t)(at - from) * BLOCK_SIZE, from * BLOCK_SIZE);
         else
             at++;
+    }
+}
+
+void flights_supersede(struct tc_client *c, struct inode *i)
+{
+    for (struct flight *f = i->flights; f; f = f->next) {
+        if (f->anew)
+            continue;
+        lost_lease_redirty(c, i, f);
+        memset(f->stale, UINT8_MAX, sizeof(f->stale));
+        f->stamp = 0; /* The blocks stay in the takeover state until their next write has ended. */
     }
 }
 

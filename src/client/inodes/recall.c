@@ -322,6 +322,7 @@ static bool truncate_passed(struct tc_client *c, struct inode *i)
 
     if (env_now(c->env) >= until) {
         i->x->truncating = false;
+        i->x->passed_epoch = i->x->rec->epoch;
         return true;
     }
     drain_again(c, i, until);

@@ -41,6 +41,7 @@ static void truncate_take(struct setattr_call *s, struct rpc *r, const struct en
         return;
     }
     x->truncating = false;
+    x->passed_epoch = 0;
     dirty_truncate(c, i, s->set.size);
     readahead_drop(c, i);
     x->rec->size_max = s->set.size < x->rec->size_max ? s->set.size : MAX(x->rec->size_max, s->set.size);
@@ -73,8 +74,10 @@ static void setattr_done(struct rpc *r, int status, const void *res)
     if (truncate && i->getting == LEASE_X && !s->epoch)
         lease_set_getting(i, 0);
     if (truncate && (status != 0 || !e->has_attr)) { /* it had no effect, so blocks may be sent again */
-        if (i->x && i->x->rec->epoch == s->epoch)
+        if (i->x && i->x->rec->epoch == s->epoch) {
             i->x->truncating = false;
+            i->x->passed_epoch = 0;
+        }
         (void)lost_lease_truncate_done(c, i, s->epoch, r, NULL);
     }
     if (status == -TC_E_DQUOT && truncate && c->link.level >= LEVEL_QUOTA) {
