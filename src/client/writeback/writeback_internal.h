@@ -137,6 +137,6 @@ void delegation_ended(struct tc_client *c, struct inode *d, const struct stream_
 
 bool restricts_access(const struct attr *a, const struct setattr_req *req);
 void restriction_logged(struct tc_client *c, struct inode *i, uint64_t op);
-/* The descriptors that can write @i fail. Those of the files below it fail in restrictions_enforce(), which must follow in the same step. */
+/* The descriptors that can write @i fail. Those below it fail in restrictions_enforce(), which must follow in the same step. */
 void restriction_lost(struct tc_client *c, struct inode *i);
 void restrictions_enforce(struct tc_client *c);
