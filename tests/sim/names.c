@@ -23,7 +23,7 @@
 
 #include "sim/workload.h"
 
-enum { DIRS = 3, NAMES = 6, OBJECTS = DIRS * NAMES + 2, WORLDS_MAX = 4096, GHOSTS_MAX = 3, RECENT_MAX = 6 };
+enum { DIRS = 3, NAMES = 6, OBJECTS = DIRS * NAMES + 2, GHOSTS_MAX = 3, RECENT_MAX = 6 };
 enum kind { FREE, FILE_, DIR_, LINK_ };
 enum verb { MAKE, UNLINK, LINK, RENAME };
 
@@ -83,7 +83,7 @@ struct names *names_new(struct cluster *c, const char *name)
 
     n->c = c;
     snprintf(n->name, sizeof n->name, "%s", name);
-    n->worlds = tc_calloc(WORLDS_MAX, sizeof *n->worlds);
+    n->worlds = tc_calloc(1, sizeof *n->worlds);
     n->n_worlds = 1;
     memset(n->worlds[0].s.at, -1, sizeof n->worlds[0].s.at);
     return n;
@@ -234,7 +234,7 @@ static void world_add(struct names *n, const struct world *w)
     for (unsigned i = 0; i < n->n_worlds; i++)
         if (memcmp(&n->worlds[i], w, sizeof *w) == 0)
             return;
-    ASSERT(n->n_worlds < WORLDS_MAX);
+    n->worlds = tc_realloc(n->worlds, (n->n_worlds + 1) * sizeof *w);
     n->worlds[n->n_worlds++] = *w;
 }
 
