@@ -24,6 +24,7 @@ struct takeover_mem;
 #define RPC_MAX 4096              /* requests in flight; any more are queued */
 #define MUTATION_WINDOW 256       /* replies that the state machine keeps for each session (PROTOCOL 2.1) */
 #define CACHING_NS (2 * NS_PER_S) /* the caching window, from the sending of the last answered keepalive (3.1) */
+#define CACHING_LATE_NS NS_PER_S  /* Its renewal is late when only this much is left of it. */
 #define KA_RING 16
 
 struct link;
@@ -176,7 +177,8 @@ struct link { // NOLINT(clang-analyzer-optin.performance.Padding): there is one 
     uint64_t want_gen_term, want_gen_n; /* the generation that is being entered */
     bool listing;
     uint64_t term_seen;
-    uint64_t started;                 /* when this process began to open or resume its session */
+    struct kept_caching *kept_caching;
+    uint64_t inherited_until;         /* when the caching window of the previous process counts as closed */
     uint64_t caching_sent;            /* when the last answered keepalive that extended the caching window was sent */
     uint64_t own_changes;             /* counts the changes of inodes that the leader has confirmed */
     uint64_t forgotten_change;        /* the last of those whose inode has been evicted (PROTOCOL 2.5) */

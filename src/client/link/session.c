@@ -226,7 +226,7 @@ void session_start(struct link *l)
     l->map_timer.fn = map_tick;
     l->nonce = env_random(l->env) | 1;
     l->incarnation = 1;
-    l->started = env_now(l->env);
+    l->inherited_until = resume_caching_end(l);
     if (l->calls->wait_ns != UINT64_MAX)
         env_timer_set(l->env, &l->ready_timer, env_now(l->env) + l->calls->wait_ns);
     l->time_offset = (int64_t)env_realtime(l->env) - (int64_t)env_now(l->env);
@@ -298,8 +298,10 @@ static void keepalive_send(struct link *l, bool again)
     meta_send_keepalive(l, k->id, false);
     if (again && l->n_members > 1)
         meta_send_keepalive(l, k->id, true);
-    if (again)
+    if (again) {
         lost_watch(l);
+        resume_save_caching(l, true);
+    }
     tick_at(l, now + RPC_RESEND_NS);
 }
 
@@ -438,6 +440,7 @@ void session_on_keepalive(struct link *l, uint64_t id, int status, const struct 
     else if (res->caching && k->caching && !l->listing && res->gen_term == l->gen_term && res->gen_n == l->gen_n &&
              k->gen_term == l->gen_term && k->gen_n == l->gen_n)
         l->caching_sent = MAX(l->caching_sent, TC_RULE(RIGHT_FROM_SEND) ? k->sent_at : now);
+    resume_save_caching(l, false);
     l->right_was = l->right_was || session_caching(l);
     waitq_wake(&l->session_wq);
 }

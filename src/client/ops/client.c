@@ -148,10 +148,9 @@ bool tc_client_is_heard(struct tc_client *c)
     return session_valid(&c->link);
 }
 
-/* A process that has taken over gets the length of one window to enter its first generation. */
 bool tc_caching_expired(const struct tc_client *c)
 {
-    return env_now(c->env) >= MAX(c->link.caching_sent, c->link.started) + CACHING_NS;
+    return env_now(c->env) >= MAX(c->link.caching_sent + CACHING_NS, c->link.inherited_until);
 }
 
 uint64_t tc_client_time(struct tc_client *c)

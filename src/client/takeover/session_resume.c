@@ -81,6 +81,16 @@ void resume_save_servers(struct link *l)
     }
 }
 
+void resume_save_caching(struct link *l, bool unanswered)
+{
+    struct kept_caching *k = l->kept_caching;
+
+    if (!k)
+        return;
+    k->closes_at = MAX(k->closes_at, l->caching_sent + CACHING_NS);
+    k->overdue = unanswered && env_now(l->env) + RPC_RESEND_NS + CACHING_LATE_NS >= k->closes_at; /* It is late by the next call. */
+}
+
 void resume_save_fenced(struct link *l)
 {
     if (l->kept)
@@ -180,6 +190,22 @@ void resume_caller_answered(struct link *l, uint64_t behalf)
 }
 
 /* ---- the next process: the session ------------------------------------------------------------------------------------ */
+
+/* Unless the previous process had noticed an outage, this one gets time to reach the servers, however long the mount had no daemon. */
+uint64_t resume_caching_end(struct link *l)
+{
+    struct kept_caching *k = l->kept_caching = takeover_mem_first(l->keep, RECORD_CACHING);
+    uint64_t now = env_now(l->env);
+
+    if (k)
+        return MAX(k->closes_at, k->overdue ? 0 : now + CACHING_LATE_NS);
+    k = l->kept_caching = l->keep ? takeover_mem_alloc(l->keep, sizeof(*k)) : NULL;
+    if (k) {
+        *k = (struct kept_caching){.closes_at = now + CACHING_NS};
+        takeover_mem_add_kind(k, RECORD_CACHING);
+    }
+    return now + CACHING_NS;
+}
 
 /* Loads the replies that the previous process had received but not yet passed on to the kernel. */
 static void replies_resume(struct link *l, struct resume *r, void **list)

@@ -22,6 +22,7 @@
 void resume_save_session(struct link *l);                      /* A new session has been opened. */
 void resume_save_servers(struct link *l);                      /* The incarnation or the set of metadata servers has changed. */
 void resume_save_fenced(struct link *l);                       /* The client has been fenced (PROTOCOL 9.8). */
+void resume_save_caching(struct link *l, bool unanswered);     /* A keepalive has been answered, or is being sent again. */
 void resume_save_request(struct link *l, const struct rpc *r); /* Call it after assigning r->seq, and before sending @r. */
 /* Saves the reply to @r. Call it before resume_request_finished(). */
 void resume_save_reply(struct link *l, const struct rpc *r, int status, struct slice body);
@@ -30,6 +31,8 @@ void resume_caller_answered(struct link *l, uint64_t behalf); /* Drops the repli
 
 /* ---- the next process ---- */
 
+/* Returns the time until which the kernel may keep the pages of the previous process, even if that blocks a truncation. */
+uint64_t resume_caching_end(struct link *l);
 /* Adopts the previous process's session, which is suspended until a keepalive is answered. Returns false if there is none. */
 bool session_resume(struct link *l);
 bool session_took_over(const struct link *l); /* whether this process started by adopting a session */

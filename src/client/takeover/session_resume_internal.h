@@ -24,6 +24,12 @@ struct kept_session {
     char members[CLIENT_MEMBERS_MAX][128]; /* the endpoints of the metadata servers */
 };
 
+/* The record of the caching window. It decides only when a truncation fails (PROTOCOL 8.3), so an older release may leave it outdated. */
+struct kept_caching {
+    uint64_t closes_at;
+    uint64_t overdue; /* 1 while the metadata servers leave its renewal unanswered */
+};
+
 /* The outcome of a mutation that the previous process had sent. */
 struct request_outcome {
     uint64_t behalf;

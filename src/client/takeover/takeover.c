@@ -363,4 +363,5 @@ void takeover_fini(struct tc_client *c)
     takeover_writes_fini(c);
     c->link.keep = NULL;
     c->link.kept = NULL;
+    c->link.kept_caching = NULL;
 }
