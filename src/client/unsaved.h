@@ -9,6 +9,8 @@ struct unsaved {
     uint64_t operations; /* asynchronous metadata operations */
 };
 
+/* Makes unsaved_report() include @ino, for which the caller has acknowledged data that it has not passed to @c. */
+void unsaved_add(struct tc_client *c, uint64_t ino);
 /* Logs the files and operations that freeing @c would lose, up to 1000 of each, and returns the totals. */
 struct unsaved unsaved_report(struct tc_client *c);
 /* Counts the writes and operations that @c has already given up, each of which it logged at the time. */

@@ -117,7 +117,9 @@ struct tc_mount {
     bool unmounted; /* by somebody else */
 
     struct pending_request *early; /* requests that came before the session, in order */
-    unsigned n_early;
+    unsigned n_early;              /* those that have not been acknowledged */
+    struct fop *early_truncations; /* the placeholders of presession.c */
+    struct env_task early_task;    /* handles them once the session is open */
     int refused; /* errno that they get: the cluster has no such directory. 0: they wait */
 
     struct walk walks[WALKS_MAX]; /* by thread */
@@ -290,6 +292,7 @@ bool presession_take(struct tc_mount *m, struct pending_request *t); /* true: it
 void presession_add(struct tc_mount *m, struct pending_request *t);  /* it waits */
 bool presession_interrupts(struct tc_mount *m);            /* true: to be looked at again */
 void presession_refuse(struct tc_mount *m, int err);       /* answer them so, until it is called with 0 */
+void presession_abandon(struct fop *truncation);           /* fails one of m->early_truncations */
 struct pending_request *presession_next(struct tc_mount *m);         /* NULL: none */
 
 /* file_handles.c. True: "." and ".." of a node, answered there */
@@ -340,6 +343,7 @@ struct fuse_inode_io {
     uint64_t attr_seq;
     struct fop *waiting; /* direct writes whose answer waits for GETATTRs */
     struct inval *invals;
+    unsigned queued;        /* acknowledged WRITEs of mapped pages that wait for the session */
     uint64_t dropped_at;    /* env_now() when pages were last taken back; 0: long ago */
     struct ranges refilled; /* read since then */
     bool busy;              /* do not free */
@@ -375,6 +379,12 @@ void invalidate_inode(void *arg, uint64_t ino, uint64_t off, uint64_t len, void 
 void invalidate_entry(void *arg, uint64_t parent, const char *name, void (*done)(void *done_arg), void *done_arg);
 /* Whether a truncation of @ino must fail at once, because an earlier one has blocked an invalidation that is still running. */
 bool invalidation_refuses_truncation(struct tc_mount *m, uint64_t ino);
+/* The same as invalidate_inode(), but @done is not called after invalidations_detach(). This is the client's entry point. */
+void invalidate_for_client(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg), void *done_arg);
+void invalidations_detach(struct tc_mount *m); /* The client is about to be freed. */
+/* A WRITE of mapped pages has been acknowledged before the session. No invalidation of the file's pages ends until the client has it. */
+void io_writeback_queued(struct tc_mount *m, uint64_t ino);
+void io_writeback_dequeued(struct tc_mount *m, uint64_t ino);
 void io_begin(struct fop *op); /* a READ or WRITE came */
 void io_end(struct fop *op);   /* its answer was written */
 /*

@@ -16,7 +16,7 @@
  *    until it is answered, and new pieces do the rest of the range around it;
  *  - the range of a READ that was answered meanwhile is done once more before the end, as its pages may
  *    have been filled behind the notification.
- * done() runs when every piece that was not superseded has ended.
+ * done() runs when every piece that was not superseded has ended, and the client has received all that they have written back.
  */
 #include "fuse/fuse_internal.h"
 
@@ -50,6 +50,7 @@ struct inval {
     struct ranges again;
     struct env_task end_task;
     bool pages;
+    bool for_client;
     bool expired; /* The caching window has been closed while it ran. */
     bool blocked; /* A truncation has been made to fail for it. */
     uint64_t removed_at; /* when its last piece ended */
@@ -105,7 +106,7 @@ static void io_sweep(struct env_timer *t);
 
 static void io_put(struct fuse_inode_io *io)
 {
-    if (io->busy || io->ops || io->invals || io->attrs)
+    if (io->busy || io->ops || io->invals || io->attrs || io->queued)
         return;
     if (read_order_tracks_refills(io)) {
         io->m->io_timer.fn = io_sweep;
@@ -152,6 +153,9 @@ static void inval_finish(struct env_timer *t)
     struct inval *v = container_of(t, struct inval, end_timer);
     struct fuse_inode_io *io = v->io;
 
+    v->blocked = false;
+    if (v->pages && io->queued)
+        return; /* io_writeback_dequeued() resumes it. */
     if (v->pages && (last_page_in_use(io->m, io->ino, v->removed_at) || page_removal_is_settling(io->m, io->ino))) {
         env_timer_set(io->m->env, t, env_now(io->m->env) + READER_LOOK_NS);
         return;
@@ -159,7 +163,8 @@ static void inval_finish(struct env_timer *t)
     env_defer_cancel(io->m->env, &v->end_task);
     DL_DELETE(io->invals, v);
     io->busy = true; /* it may end a request of this inode */
-    v->done(v->done_arg);
+    if (v->done)
+        v->done(v->done_arg);
     io->busy = false;
     free(v);
     io_put(io);
@@ -209,10 +214,8 @@ static bool piece_sleeps(const struct inval_piece *p)
 }
 
 /* The inode's lock admits one truncation at a time. */
-static struct fop *truncation_of(const struct tc_mount *m, uint64_t ino)
+static struct fop *truncation_of(struct fop *op, uint64_t ino)
 {
-    struct fop *op = m->ops;
-
     while (op && !(op->truncates && op->ino == ino))
         op = op->next;
     return op;
@@ -221,19 +224,25 @@ static struct fop *truncation_of(const struct tc_mount *m, uint64_t ino)
 static void piece_watch(struct env_timer *t)
 {
     struct inval_piece *p = container_of(t, struct inval_piece, look_timer);
-    struct fop *op;
+    struct fop *op, *early;
 
     if (!p->inval)
         return;
     env_timer_set(p->m->env, t, env_now(p->m->env) + LOOK_EVERY_NS);
     p->inval->expired = p->inval->expired || (p->m->client && tc_caching_expired(p->m->client));
-    op = p->inval->expired ? truncation_of(p->m, p->ino) : NULL;
+    op = p->inval->expired ? truncation_of(p->m->ops, p->ino) : NULL;
+    early = p->inval->expired ? truncation_of(p->m->early_truncations, p->ino) : NULL;
     p->looks++;
-    p->asleep = op && piece_sleeps(p) ? p->asleep + 1 : 0;
-    if (p->asleep >= LOOKS_BLOCKED && op->call) {
-        p->inval->blocked = true;
+    p->asleep = (op || early) && piece_sleeps(p) ? p->asleep + 1 : 0;
+    if (p->asleep < LOOKS_BLOCKED)
+        return;
+    if (early)
+        presession_abandon(early);
+    else if (op && op->call)
         tc_client_abandon(op->call, op->restored);
-    }
+    else
+        return;
+    p->inval->blocked = true;
 }
 
 /* Between two truncations the kernel may write back only one page, so a caller that repeats its call must not cause a wait each time. */
@@ -413,10 +422,8 @@ static void start_pass(struct inval *v, struct range r)
     split(v, r, FOP_READ);
 }
 
-void invalidate_inode(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg),
-                      void *done_arg)
+static struct inval *inval_start(struct tc_mount *m, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg), void *done_arg)
 {
-    struct tc_mount *m = arg;
     struct inval *v = tc_calloc(1, sizeof(*v));
 
     v->io = io_get(m, ino);
@@ -427,7 +434,7 @@ void invalidate_inode(void *arg, uint64_t ino, uint64_t off, uint64_t len, void 
     DL_APPEND(v->io->invals, v);
     if (m->unmounted) { /* The kernel would reject the notification. */
         inval_check(v);
-        return;
+        return v;
     }
     if (len == 0)
         start_piece(v, (struct range){0, 0}, false);
@@ -435,6 +442,43 @@ void invalidate_inode(void *arg, uint64_t ino, uint64_t off, uint64_t len, void 
         start_pass(v, pages_around(off, len));
     if (!v->pieces) /* all of it is under requests in flight: only the attributes are left */
         start_piece(v, (struct range){0, 0}, false);
+    return v;
+}
+
+void invalidate_inode(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg), void *done_arg)
+{
+    (void)inval_start(arg, ino, off, len, done, done_arg);
+}
+
+void invalidate_for_client(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg), void *done_arg)
+{
+    inval_start(arg, ino, off, len, done, done_arg)->for_client = true;
+}
+
+void invalidations_detach(struct tc_mount *m)
+{
+    for (struct fuse_inode_io *io = m->io; io; io = io->hh.next) {
+        for (struct inval *v = io->invals; v; v = v->next)
+            v->done = v->for_client ? NULL : v->done;
+    }
+}
+
+void io_writeback_queued(struct tc_mount *m, uint64_t ino)
+{
+    io_get(m, ino)->queued++;
+}
+
+void io_writeback_dequeued(struct tc_mount *m, uint64_t ino)
+{
+    struct fuse_inode_io *io = io_get(m, ino);
+
+    if (--io->queued > 0)
+        return;
+    for (struct inval *v = io->invals; v; v = v->next) {
+        if (v->end_timer.fn)
+            env_timer_set(m->env, &v->end_timer, env_now(m->env));
+    }
+    io_put(io);
 }
 
 void invalidate_entry(void *arg, uint64_t parent, const char *name, void (*done)(void *done_arg), void *done_arg)

@@ -110,11 +110,26 @@ static void fail(struct daemon *d, const char *what, int status)
     free(text);
 }
 
+/* The pages of mappings that were acknowledged before the session, and that the client has not received. */
+static bool has_queued_writes(const struct daemon *d)
+{
+    const struct fuse_inode_io *io = d->mount.io;
+
+    while (io && !io->queued)
+        io = io->hh.next;
+    return io != NULL;
+}
+
 static void report_losses(struct daemon *d, int status)
 {
-    struct unsaved lost = unsaved_report(d->mount.client);
+    struct unsaved lost;
     uint64_t discarded = unsaved_discarded(d->mount.client) - d->discarded;
 
+    for (const struct fuse_inode_io *io = d->mount.io; io; io = io->hh.next) {
+        if (io->queued)
+            unsaved_add(d->mount.client, io->ino);
+    }
+    lost = unsaved_report(d->mount.client);
     if (lost.files || lost.operations) {
         LOG_ERR("fuse", "cannot flush buffered writes before exiting; they are lost", "files=%lu operations=%lu error=%s",
                 (unsigned long)lost.files, (unsigned long)lost.operations, tc_error_name(status < 0 ? status : -TC_E_SHUTDOWN));
@@ -133,7 +148,8 @@ static void left(void *arg, int status)
 {
     struct daemon *d = arg;
 
-    if (status == -TC_E_DEADLINE && !d->told_to_leave && d->opt.wait_ms == UINT64_MAX && tc_unsaved(d->mount.client)) {
+    if (status == -TC_E_DEADLINE && !d->told_to_leave && d->opt.wait_ms == UINT64_MAX &&
+        (tc_unsaved(d->mount.client) || has_queued_writes(d))) {
         LOG_WARN("fuse", "unmounted, but buffered writes cannot be flushed yet; waiting for the servers", "bytes=%lu",
                  (unsigned long)tc_unsaved(d->mount.client));
         tc_client_shutdown(d->mount.client, SHUTDOWN_MS, left, d);
@@ -299,6 +315,7 @@ static void on_again(struct env_timer *t)
 
     if (d->leaving)
         return;
+    invalidations_detach(&d->mount);
     tc_client_free(d->mount.client);
     d->mount.client = NULL;
     open_client(d);
@@ -578,7 +595,7 @@ static int run(struct daemon *d)
         .read_anywhere = d->opt.read_anywhere,
         .names = d->opt.names,
         .fence_on_lost_lock = d->opt.fence_mount,
-        .invalidate_inode = invalidate_inode,
+        .invalidate_inode = invalidate_for_client,
         .write_back_pages = page_writeback_start,
         .invalidate_entry = invalidate_entry,
         .invalidate_entry_may_miss = !entry_notification_takes_lock(),

@@ -323,6 +323,8 @@ static void on_readable(void *arg, short revents TC_UNUSED)
 {
     struct tc_mount *m = arg;
 
+    if (m->root && m->early) /* Those go first. */
+        return;
     for (int i = 0; i < FUSE_REQUESTS_PER_TURN; i++) {
         struct pending_request *t;
         bool plain;
@@ -515,19 +517,31 @@ int mount_take_over(struct tc_mount *m, const char *source, const char *options)
     return 0;
 }
 
-void mount_opened(struct tc_mount *m)
+/* Each other request has a waiting thread, but a mapping may have left any number of WRITEs. */
+static void handle_early(struct env_task *task)
 {
+    struct tc_mount *m = container_of(task, struct tc_mount, early_task);
     struct pending_request *t;
+    unsigned writebacks = 0;
 
-    m->refused = 0;
-    while ((t = presession_next(m))) {
+    while (writebacks < FUSE_BACKGROUND_MAX && (t = presession_next(m))) {
         uint64_t unique = t->unique;
         bool interrupted = t->interrupted;
 
+        writebacks += t->acknowledged;
         handle(m, t);
         if (interrupted && request_find(m, unique))
             interrupt_again(m, unique);
     }
+    if (m->early)
+        env_defer(m->env, task);
+}
+
+void mount_opened(struct tc_mount *m)
+{
+    m->refused = 0;
+    m->early_task.fn = handle_early;
+    handle_early(&m->early_task);
 }
 
 void mount_stop(struct tc_mount *m)
@@ -541,6 +555,7 @@ void mount_stop(struct tc_mount *m)
     env_timer_cancel(m->env, &m->slow_timer);
     env_timer_cancel(m->env, &m->trim_timer);
     env_timer_cancel(m->env, &m->pause_timer);
+    env_defer_cancel(m->env, &m->early_task);
     DL_FOREACH_SAFE(m->ops, op, tmp)
     {
         fuse_reply_err(op->req, EIO);

@@ -11,6 +11,12 @@
  * INIT and the query of cluster_info.c pass through, and requests beyond 65536 fail with ENOMEM. Of the others, only those of umount(8) and
  * systemd are answered at once. They ask for attributes and statfs, and get made-up values for a directory. The reply has no cache timeout,
  * so any other process causes a new request, which waits.
+ *
+ * A daemon that has taken over invalidates the kernel's pages meanwhile, and no waiting request may hold that up (FUSE.md 7.5):
+ *
+ *  - The writeback of a mapping is acknowledged at once. It keeps its record and its place in the queue, and is never refused.
+ *  - A READ or WRITE that may have locked pages, and a truncation, each get a placeholder: a fop without a libfuse request or a call,
+ *    which invalidate.c treats like any other.
  */
 #include "fuse/caller.h"
 #include "fuse/proc.h"
@@ -18,6 +24,7 @@
 #include "fuse/mount_record.h"
 
 #include <sys/stat.h>
+#include <unistd.h>
 
 #define EARLY_MAX 65536 /* one for each waiting thread; any more fail with ENOMEM */
 
@@ -75,10 +82,69 @@ static void interrupt(struct tc_mount *m, const struct pending_request *i)
     env_timer_set(m->env, &m->interrupt_timer, env_now(m->env));
 }
 
+static bool is_writeback(const struct request *q)
+{
+    return request_write_in(q).write_flags & FUSE_WRITE_CACHE;
+}
+
+/* The kernel ignores any further reply, such as the one that follows when the request is handled. */
+static void acknowledge(struct tc_mount *m, struct pending_request *t)
+{
+    struct {
+        struct fuse_out_header h;
+        struct fuse_write_out out;
+    } reply = {.h = {.len = sizeof(reply), .unique = t->unique}, .out = {.size = request_write_in(t->q).size}};
+
+    t->acknowledged = true;
+    io_writeback_queued(m, request_inode(m, t->q));
+    (void)!write(fuse_session_fd(m->se), &reply, sizeof(reply));
+}
+
+static void placeholder_begin(struct tc_mount *m, struct pending_request *t)
+{
+    const struct fuse_read_in r = request_read_in(t->q);
+    const struct fuse_write_in w = request_write_in(t->q);
+    struct fop op = {.m = m, .ino = request_inode(m, t->q), .restored = t->restored, .state = t};
+
+    op.truncates = request_is_truncation(t->q);
+    op.paged = (r.size && !request_is_direct_read(t->q)) || (w.size && !(w.write_flags & FUSE_WRITE_LOCKOWNER));
+    if (!op.truncates && !op.paged)
+        return;
+    op.kind = r.size ? FOP_READ : w.size ? FOP_WRITE : FOP_PLAIN;
+    op.off = op.zeroed = r.size ? r.offset : w.offset;
+    op.len = r.size ? r.size : w.size;
+    t->placeholder = memcpy(tc_malloc(sizeof(op)), &op, sizeof(op));
+    if (op.truncates)
+        DL_APPEND(m->early_truncations, t->placeholder);
+    else
+        io_begin(t->placeholder);
+}
+
 void presession_add(struct tc_mount *m, struct pending_request *t)
 {
     DL_APPEND(m->early, t);
+    if (is_writeback(t->q)) {
+        acknowledge(m, t);
+        return;
+    }
     m->n_early++;
+    placeholder_begin(m, t);
+}
+
+static void dequeue(struct tc_mount *m, struct pending_request *t)
+{
+    struct fop *op = TAKE(t->placeholder);
+
+    DL_DELETE(m->early, t);
+    if (t->acknowledged)
+        io_writeback_dequeued(m, request_inode(m, t->q));
+    else
+        m->n_early--;
+    if (op && op->truncates)
+        DL_DELETE(m->early_truncations, op);
+    else if (op)
+        io_end(op);
+    free(op);
 }
 
 bool presession_take(struct tc_mount *m, struct pending_request *t)
@@ -94,7 +160,9 @@ bool presession_take(struct tc_mount *m, struct pending_request *t)
         request_put(m, t);
         return true;
     }
-    if (!answered(m, t))
+    if (request_is_truncation(t->q) && invalidation_refuses_truncation(m, request_inode(m, t->q)))
+        request_reply(m, t->unique, EINTR, NULL, 0);
+    else if (is_writeback(t->q) || !answered(m, t))
         presession_add(m, t);
     return true;
 }
@@ -103,18 +171,21 @@ struct pending_request *presession_next(struct tc_mount *m)
 {
     struct pending_request *t = m->early;
 
-    if (t) {
-        DL_DELETE(m->early, t);
-        m->n_early--;
-    }
+    if (t)
+        dequeue(m, t);
     return t;
 }
 
 static void end(struct tc_mount *m, struct pending_request *t, int err)
 {
-    DL_DELETE(m->early, t);
-    m->n_early--;
+    dequeue(m, t);
     request_reply(m, t->unique, err, NULL, 0);
+}
+
+/* The outcome of whatever a previous daemon has sent is resolved before any request is handled, so it precedes later writes. */
+void presession_abandon(struct fop *truncation)
+{
+    end(truncation->m, truncation->state, truncation->restored ? ETIMEDOUT : EINTR);
 }
 
 bool presession_interrupts(struct tc_mount *m)
@@ -134,7 +205,12 @@ bool presession_interrupts(struct tc_mount *m)
 
 void presession_refuse(struct tc_mount *m, int err)
 {
+    struct pending_request *t, *next;
+
     m->refused = err;
-    while (m->early && err)
-        end(m, m->early, err);
+    DL_FOREACH_SAFE(m->early, t, next)
+    {
+        if (err && !t->acknowledged)
+            end(m, t, err);
+    }
 }

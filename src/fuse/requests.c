@@ -31,13 +31,34 @@ struct pending_request *request_find(const struct tc_mount *m, uint64_t unique)
     return t;
 }
 
+static void copy_arguments(const struct request *q, uint32_t opcode, void *in, size_t size)
+{
+    if (q->opcode == opcode && q->len >= sizeof(struct fuse_in_header) + size)
+        memcpy(in, q->raw + sizeof(struct fuse_in_header), size);
+}
+
 struct fuse_read_in request_read_in(const struct request *q)
 {
     struct fuse_read_in in = {0};
 
-    if (q->opcode == FUSE_READ && q->len >= sizeof(struct fuse_in_header) + sizeof(in))
-        memcpy(&in, q->raw + sizeof(struct fuse_in_header), sizeof(in));
+    copy_arguments(q, FUSE_READ, &in, sizeof(in));
     return in;
+}
+
+struct fuse_write_in request_write_in(const struct request *q)
+{
+    struct fuse_write_in in = {0};
+
+    copy_arguments(q, FUSE_WRITE, &in, sizeof(in));
+    return in;
+}
+
+bool request_is_truncation(const struct request *q)
+{
+    struct fuse_setattr_in in = {0};
+
+    copy_arguments(q, FUSE_SETATTR, &in, sizeof(in));
+    return in.valid & FATTR_SIZE;
 }
 
 uint64_t request_inode(const struct tc_mount *m, const struct request *q)

@@ -35,6 +35,8 @@ struct pending_request {
     int tid;
     bool interrupted;
     bool restored; /* A previous daemon has read it, and may have answered it just before it died. */
+    bool acknowledged;       /* presession.c: It is the writeback of a mapping, and the kernel has its reply already. */
+    struct fop *placeholder; /* presession.c: It stands for the request while that waits. */
     uint64_t pinned_since; /* pinned_pages.h: the serial before which it has pinned no page */
     uint64_t arrived_at;   /* pinned_pages.h: only for a direct READ, and 0 if it was restored */
     int process;           /* pinned_pages.h: the ID of its process; 0 if that was not needed, and -1 if it is not known */
@@ -53,6 +55,8 @@ bool requests_unread(const struct tc_mount *m); /* Whether the kernel has queued
 void request_put(struct tc_mount *m, struct pending_request *t);
 struct pending_request *request_find(const struct tc_mount *m, uint64_t unique); /* NULL if it has been answered */
 struct fuse_read_in request_read_in(const struct request *q); /* the arguments of a READ; all zero for any other request */
+struct fuse_write_in request_write_in(const struct request *q); /* the same for a WRITE */
+bool request_is_truncation(const struct request *q);
 uint64_t request_inode(const struct tc_mount *m, const struct request *q);
 bool request_is_direct_read(const struct request *q);
 /* Sends a reply or a notification, and frees the request that it answers. The result is that of writev(2). */

@@ -46,6 +46,11 @@ static uint64_t report_operations(const struct writeback *s)
     return n;
 }
 
+void unsaved_add(struct tc_client *c, uint64_t ino)
+{
+    inode_get(c, ino)->mapped++;
+}
+
 struct unsaved unsaved_report(struct tc_client *c)
 {
     struct unsaved total = {.operations = c->writeback ? report_operations(c->writeback) : 0};

@@ -150,6 +150,11 @@ def strict_pages(c, a, b):
     strict.umount()
 
 
+def truncate_once(fd):
+    """Truncates to one page, and returns the error or 0. Python would repeat the call after EINTR."""
+    return ctypes.get_errno() if libc.ftruncate(fd, ctypes.c_int64(PAGE)) else 0
+
+
 def cached_pages(mapping):
     pages = ctypes.create_string_buffer(len(mapping) // PAGE)
     checked(libc.mincore(ctypes.byref(ctypes.c_char.from_buffer(mapping)), ctypes.c_size_t(len(mapping)), pages))
@@ -159,9 +164,6 @@ def cached_pages(mapping):
 @suite.case
 def pages_in_outage(c, a, b):
     """No page outlives its lease. A truncation fails only if it blocks the invalidation of dirty pages."""
-    def truncate_once(name):
-        return ctypes.get_errno() if libc.ftruncate(fds[name], ctypes.c_int64(PAGE)) else 0
-
     def write_on():
         while not done.wait(0.05):
             os.pwrite(fds['written'], b'o', 0)
@@ -178,7 +180,7 @@ def pages_in_outage(c, a, b):
         for name in names[:3]:
             maps[name][::PAGE] = b'm' * 64
         with stopped(*(c.daemons['meta-%d' % n] for n in (1, 2, 3))):
-            calls = {name: pool.submit(truncate_once, name) for name in ('unsent', 'sent', 'clean')}
+            calls = {name: pool.submit(truncate_once, fds[name]) for name in ('unsent', 'sent', 'clean')}
             calls['repeated'], writer = pool.submit(os.ftruncate, fds['repeated'], PAGE), pool.submit(write_on)
             try:
                 for name in names:  # Promise: strict-pages
@@ -195,6 +197,45 @@ def pages_in_outage(c, a, b):
         for name, content in expected.items():
             assert os.pread(fds[name], 2 * size, 0).decode() == content and os.fstat(fds[name]).st_size == len(content), name
             assert read('%s/%s' % (b, name)) == content, name
+
+
+@suite.case
+def pages_in_takeover(c, a, b):
+    """No page outlives its lease if a daemon takes over during the outage. The stores survive, even a second takeover."""
+    def take_over():
+        old = c.mounts[0].served_by()
+        os.kill(old, signal.SIGKILL)
+        wait_until('the next daemon', lambda: c.mounts[0].served_by() not in (0, old))
+
+    names, size, page = ('stored', 'sent', 'read'), 64 * PAGE, 'm' + 'o' * (PAGE - 1)
+    for name in names:
+        write('%s/%s' % (b, name), 'o' * size)
+    with contextlib.ExitStack() as stack, ThreadPoolExecutor(8) as pool:
+        fds = {name: stack.enter_context(opened('%s/%s' % (a, name))) for name in names}
+        maps = {name: stack.enter_context(mmap.mmap(fds[name], size)) for name in names}
+        os.ftruncate(fds['sent'], size)
+        os.posix_fadvise(fds['read'], 0, 0, os.POSIX_FADV_RANDOM)
+        assert os.pread(fds['read'], size, PAGE) == b'o' * (size - PAGE)
+        for name in ('stored', 'sent'):
+            maps[name][::PAGE] = b'm' * 64
+        with stopped(*(c.daemons['meta-%d' % n] for n in (1, 2, 3)), *(c.daemons['storage-%d' % n] for n in (1, 2, 3))):
+            truncation, reader = pool.submit(truncate_once, fds['sent']), pool.submit(os.pread, fds['read'], 1, 0)
+            assert are_blocked(reader)  # Its READ keeps the first page locked.
+            take_over()
+            for name in names:  # Promise: strict-pages
+                wait_until('the invalidation of "%s"' % name, lambda: cached_pages(maps[name]) == 0, 20)
+            error = truncation.result(60)
+            calls = [pool.submit(os.fsync, fds['stored']), pool.submit(os.pread, fds['stored'], 2, PAGE),
+                     pool.submit(os.pwrite, fds['stored'], b'w', 1), pool.submit(os.pwrite, fds['sent'], b'w', 2 * PAGE)]
+            take_over()
+            assert are_blocked(*calls)
+        assert error in (errno.ETIMEDOUT, errno.EINTR), error  # Promise: truncate-interrupted
+        assert [call.result(60) for call in (reader, *calls)] == [b'o', None, b'mo', 1, 1]
+        intact, truncated = page * 2 + 'w' + (page * 62)[1:], page + '\0' * PAGE + 'w'
+        expected = {'stored': ['mw' + (page * 64)[2:]], 'sent': [intact, truncated] if error == errno.ETIMEDOUT else [intact]}
+        for name, allowed in expected.items():
+            content = os.pread(fds[name], 2 * size, 0).decode()
+            assert content in allowed and os.fstat(fds[name]).st_size == len(content) and read('%s/%s' % (b, name)) == content, name
 
 
 # ---- locks ----
@@ -484,7 +525,7 @@ CASES = [data_reaches_the_disks, directory_locks, deadlock_despite_signals, lock
          largest_atomic_appends, noappend, access_acl, reads_keep_the_access_time, future_mtime, parent_of_moved_directory,
          setgid_after_a_change, chown_without_ids, running_program, mount_point_is_renamed_or_deleted, notifications,
          unsupported_operations, smallest_clone, trash_keeps_data, snapshot_files, strict_pages, only_fsync_waits, synchronous_metadata,
-         no_quorum, pages_in_outage]
+         no_quorum, pages_in_outage, pages_in_takeover]
 
 
 def main():
