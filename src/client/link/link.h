@@ -45,6 +45,7 @@ struct link_owner {
      * reassertion.
      */
     void (*caching_over)(struct tc_client *c, bool keep_names);
+    void (*caching_late)(struct tc_client *c); /* The caching window will probably close. This is called once for each window. */
     /* The owner must send its complete lease list for link.want_gen_term and want_gen_n, and then call session_listed(). */
     void (*list_wanted)(struct tc_client *c);
     void (*caching_begins)(struct tc_client *c); /* The new caching generation begins, and includes the reasserted leases. */
@@ -178,6 +179,7 @@ struct link { // NOLINT(clang-analyzer-optin.performance.Padding): there is one 
     bool listing;
     uint64_t term_seen;
     struct kept_caching *kept_caching;
+    uint64_t late_sent;               /* the last value of caching_sent whose renewal was late */
     uint64_t inherited_until;         /* when the caching window of the previous process counts as closed */
     uint64_t caching_sent;            /* when the last answered keepalive that extended the caching window was sent */
     uint64_t own_changes;             /* counts the changes of inodes that the leader has confirmed */

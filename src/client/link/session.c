@@ -341,6 +341,10 @@ static void session_tick(struct env_timer *t)
         calls_suspended(l->calls);
     }
     check_right(l, suspends);
+    if (session_caching(l) && now + CACHING_LATE_NS >= l->caching_sent + CACHING_NS && l->late_sent != l->caching_sent) {
+        l->late_sent = l->caching_sent;
+        l->owner->caching_late(l->client);
+    }
     if (l->ka_outstanding && now >= l->ka_last_try + RPC_RESEND_NS)
         keepalive_send(l, true);
     else if (now >= l->ka_last_sent + KEEPALIVE_NS)

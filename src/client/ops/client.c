@@ -6,6 +6,7 @@
  * looked at again every few milliseconds until the time allowed is up. New changes fail with ENOTCONN from the start.
  */
 #include "client/clock.h"
+#include "client/mapped_stores.h"
 #include "client/ops/ops.h"
 #include "client/prefetch/prefetch.h"
 #include "client/writeback/writeback.h"
@@ -46,6 +47,12 @@ static void session_opened(struct tc_client *c)
         writeback_hurry(c);
 }
 
+/* The invalidation at the end of the window would write dirty mapped pages back one by one, which can outlast the leader's margin. */
+static void caching_late(struct tc_client *c)
+{
+    (void)tc_collect_all_stores(c, NULL, NULL);
+}
+
 static const struct link_owner link_owner = {
     .after = writeback_after,
     .restored = rollback_suspect_all,
@@ -55,6 +62,7 @@ static const struct link_owner link_owner = {
     .leaving = leaving,
     .taken = taken,
     .caching_over = lease_drop_all_s,
+    .caching_late = caching_late,
     .list_wanted = lease_list,
     .caching_begins = lease_asserted,
     .recalled = lease_on_recall,

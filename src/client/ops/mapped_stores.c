@@ -187,9 +187,11 @@ struct tc_call *tc_collect_all_stores(struct tc_client *c, tc_status_fn *fn, voi
     if (n == 0)
         return NULL;
     k = collect_new(c, n, fn, arg);
-    for (const struct tc_file *f = c->outside.mappable; f; f = f->mappable_next) {
-        if (stands_for_stores(f))
-            collect_add(k, f->ino, 0, UINT64_MAX);
+    for (int truncating = 0; truncating <= 1; truncating++) { /* A truncation blocks writeback, so those files come last. */
+        for (const struct tc_file *f = c->outside.mappable; f; f = f->mappable_next) {
+            if (stands_for_stores(f) && (f->ino->recall.truncations > 0) == truncating)
+                collect_add(k, f->ino, 0, UINT64_MAX);
+        }
     }
     return call_start(&k->call);
 }

@@ -200,6 +200,30 @@ def pages_in_outage(c, a, b):
 
 
 @suite.case
+def bulk_writeback_in_outage(c, a, b):
+    """An invalidation would send one request for each dirty page, which takes too long. They must have been written back before."""
+    def daemon_reads():
+        return int(read('/proc/%d/io' % c.mounts[0].served_by()).split('syscr:')[1].split()[0])
+
+    def reads_in_outage(path):
+        write(path, 'o' * pages * PAGE)
+        with opened(path) as fd, mmap.mmap(fd, 0) as mapping:
+            os.fsync(fd)
+            mapping[::PAGE] = b'm' * pages
+            with stopped(*(c.daemons['meta-%d' % n] for n in (1, 2, 3))):
+                before = daemon_reads()
+                wait_until('the invalidation', lambda: cached_pages(mapping) == 0, 20)
+                count = daemon_reads() - before
+            os.fsync(fd)
+        assert read(path.replace(a, b)) == ('m' + 'o' * (PAGE - 1)) * pages
+        return count
+
+    pages = 512
+    # A stalled machine can make the daemon miss its chance, so it gets several.
+    assert any(reads_in_outage('%s/%d' % (a, n)) < pages // 2 for n in range(4))  # Promise: strict-pages
+
+
+@suite.case
 def pages_in_takeover(c, a, b):
     """No page outlives its lease if a daemon takes over during the outage. The stores survive, even a second takeover."""
     def take_over():
@@ -525,7 +549,7 @@ CASES = [data_reaches_the_disks, directory_locks, deadlock_despite_signals, lock
          largest_atomic_appends, noappend, access_acl, reads_keep_the_access_time, future_mtime, parent_of_moved_directory,
          setgid_after_a_change, chown_without_ids, running_program, mount_point_is_renamed_or_deleted, notifications,
          unsupported_operations, smallest_clone, trash_keeps_data, snapshot_files, strict_pages, only_fsync_waits, synchronous_metadata,
-         no_quorum, pages_in_outage, pages_in_takeover]
+         no_quorum, pages_in_outage, bulk_writeback_in_outage, pages_in_takeover]
 
 
 def main():
