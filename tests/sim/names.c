@@ -708,6 +708,7 @@ struct names *names_view(struct names *n, const struct view *v)
     snprintf(name, sizeof name, "%.16s@%.11s", n->name, v->name);
     r = names_new(n->c, name);
     worlds_expand(n);
+    r->worlds = tc_realloc(r->worlds, n->n_worlds * sizeof *r->worlds);
     memcpy(r->worlds, n->worlds, n->n_worlds * sizeof *r->worlds);
     r->n_worlds = n->n_worlds;
     for (unsigned i = 0; i < r->n_worlds; i++) {
