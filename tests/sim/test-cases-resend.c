@@ -406,6 +406,27 @@ START_TEST(resending_needs_no_storage_node)
 }
 END_TEST
 
+/* Only a file elsewhere is revoked. The END of the delegation leaves a read lease, which the holder returns a little later. */
+START_TEST(returned_read_lease_is_not_taken_again)
+{
+    struct scene s = {0};
+    uint64_t dir;
+
+    begin(&s, NONE);
+    dir = s.ino;
+    s.ino = INO_ROOT;
+    ck_assert_int_eq(script_run(&s, HOLDER, "put x x"), 0);
+    cut_off(&s, "");
+    ck_assert_int_eq(script_run(&s, OTHER, "stat x"), 0);
+    s.ino = dir;
+    script_start(&s, HOLDER, "sync; excl o; excl n"); /* The first reply names that lease. */
+    reconnect(&s);
+    ck_assert(s.ended);
+    ck_assert_int_eq(script_run(&s, OTHER, "mv n s/m"), 0);
+    ck_assert_int_eq(script_run(&s, HOLDER, "stat s/m; stat n"), -TC_E_NOENT);
+}
+END_TEST
+
 static void keep_open(struct actor *a)
 {
     struct scene *s = a->arg;
@@ -848,7 +869,7 @@ int main(void)
                                   contradiction_follows_a_move, published_file_has_its_data, resending_needs_no_storage_node,
                                   moved_file_can_still_be_contradicted, waiting_overwrite_fails, secret_is_lost_with_its_protection,
                                   fsync_waits_for_earlier_operations, loss_is_reported_without_a_lookup,
-                                  secret_is_written_only_in_a_hidden_directory,
+                                  secret_is_written_only_in_a_hidden_directory, returned_read_lease_is_not_taken_again,
                                   secret_is_written_only_under_its_protection, discarded_write_does_not_show_in_the_size,
                                   sent_deletion_fails_after_another_loss, earlier_commit_does_not_hold_back_the_data,
                                   resending_clients_do_not_wait_for_each_other, unsent_deletion_fails};
