@@ -262,6 +262,7 @@ static const struct story {
     {"excl lock; rm lock", "excl lock", "a=a b=b c=c lock=- s/", "create of /d/lock, delete of /d/lock"},
     /* A later change wins, and only the operations that it contradicts are lost. */
     {"chmod a 600; chmod b 600; chmod c 600", "chmod b 640", "a=a:600 b=b:640 c=c:600 s/", "attribute change of /d/b"},
+    {"chmod a 600; mv b x; mv c s/c", "chmod a 640", "a=a:640 s/ x=b", "attribute change of /d/a"},
     {"rm a; rm b", "save a z", "a=z c=c s/", "delete of /d/a"},
     {"mv a x; mv b a; mv x y; mkdir t", "save x z", "a=a b=b c=c s/ t/ x=z", "rename of /d/a, rename of /d/b, rename of /d/x"},
     {"put copy a; rm a; mv b c", "save copy z", "a=a b=b c=c copy=z s/", "create of /d/copy, delete of /d/a, rename of /d/b"},

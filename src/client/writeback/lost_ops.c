@@ -227,10 +227,8 @@ static bool may_be_below(struct tc_client *c, uint64_t dir, uint64_t top)
 /* Whether @op adds a name below a directory whose mode or owner @lost would have changed, perhaps to protect it. */
 static bool relies_on_permissions(struct tc_client *c, const struct pending_op *op, const struct pending_op *lost)
 {
-    const struct inode *top = lost->r->type == MSG_SETATTR ? inode_find(c, lost->operands.ino) : NULL;
-
-    return top && (S_ISDIR(top->attr.mode) || !top->attr.mode) && op->operands.n_names > 0 && op->r->type != MSG_UNLINK &&
-           may_be_below(c, op->operands.names[op->operands.n_names - 1].dir, top->ino);
+    return lost->r->type == MSG_SETATTR && lost->r->touched[WRITEBACK_TOUCHED - 1] != TOUCHED_NO_DIRECTORY && op->operands.n_names > 0 &&
+           op->r->type != MSG_UNLINK && may_be_below(c, op->operands.names[op->operands.n_names - 1].dir, lost->operands.ino);
 }
 
 static bool depends_on(struct tc_client *c, const struct pending_op *op, const struct pending_op *lost)

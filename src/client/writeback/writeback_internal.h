@@ -13,6 +13,12 @@
 #define DELEGATION_CHANGES_MANY 3u  /* changes in one directory that make its delegation worthwhile */
 #define DELEGATION_LISTED_MAX 1000u /* A larger directory is not listed when it is delegated. */
 
+/*
+ * The last element of `touched` in a SETATTR of anything but a directory, because the daemon that takes over does not know file types.
+ * Older daemons stop at the zeros before it.
+ */
+#define TOUCHED_NO_DIRECTORY UINT64_MAX
+
 /* One operation in the log. */
 struct writeback_record {
     uint32_t size;   /* in bytes, including the body; a multiple of 8 */

@@ -347,6 +347,8 @@ void writeback_append(struct tc_client *c, uint32_t type, uint64_t time, uint64_
     struct writeback_record *before = type == MSG_SETATTR ? set_before(s, req) : NULL;
 
     memcpy(head.touched, touched, sizeof(head.touched));
+    if (type == MSG_SETATTR && !S_ISDIR(inode_get(c, touched[0])->attr.mode))
+        head.touched[WRITEBACK_TOUCHED - 1] = TOUCHED_NO_DIRECTORY;
     if (before) { /* Both records exist for a moment, which a takeover tolerates (records_restore()). */
         head.number = before->number;
         set_join(&s->set, before->time, req);
