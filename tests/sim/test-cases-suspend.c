@@ -269,6 +269,17 @@ static void cutter(struct actor *a)
     s->replaced = a_truncate(a, files[F].ino, 5000) == 0;
 }
 
+static void truncate_survives(struct scene *s)
+{
+    sleep_ends(s);
+    ck_assert_int_eq(files[F].status, 0);
+    ck_assert(s->replaced);
+    s->stale = false;
+    actor_new(&s->c->clients[1], short_looker, s);
+    ck_assert(scene_wait(s, &s->stale, 30000));
+    ck_assert_int_eq(s->status, 'a');
+}
+
 /* One message of it is lost: @kind. It is done once, and what was written before it is there. */
 static void truncate_lost(uint8_t kind)
 {
@@ -286,13 +297,7 @@ static void truncate_lost(uint8_t kind)
     s.n = F;
     actor_new(&s.c->clients[1], looker, &s);
     ck_assert(scene_wait(&s, &s.stale, 30000));
-    sleep_ends(&s);
-    ck_assert(s.replaced);
-    ck_assert_int_eq(files[F].status, 0);
-    s.stale = false;
-    actor_new(&s.c->clients[1], short_looker, &s);
-    ck_assert(scene_wait(&s, &s.stale, 30000));
-    ck_assert_int_eq(s.status, 'a');
+    truncate_survives(&s);
 }
 
 START_TEST(truncate_answer_lost)
@@ -304,6 +309,25 @@ END_TEST
 START_TEST(truncate_request_lost)
 {
     truncate_lost(WIRE_REQUEST);
+}
+END_TEST
+
+/* The suspended client hears a recall, which stops waiting for the truncate. Its own truncate must not count as another client's write. */
+START_TEST(truncate_passed_by_recall)
+{
+    struct scene s = {0};
+
+    memset(files, 0, sizeof files);
+    ck_assert(scene_start(&s, 2, NULL));
+    actor_new(&s.c->clients[0], writer, &s);
+    ck_assert(scene_wait(&s, &s.written, 3000));
+    scene_cut(&s, 0, true, false, true);
+    actor_new(&s.c->clients[0], cutter, &s);
+    scene_run(&s, 2100);
+    ck_assert_int_eq(content(&s, 1, F), 'o');
+    scene_run(&s, 500);
+    s.holds[0] = (struct hold){MSG_SETATTR, WIRE_REPLY, NULL, 100 * NS_PER_MS, 10};
+    truncate_survives(&s);
 }
 END_TEST
 
@@ -405,7 +429,8 @@ int main(void)
 {
     const TTest *const tests[] = {read_elsewhere,     written_elsewhere,      writer_died,     reader_died,
                                   write_after_waking, no_write_without_right, grant_of_before, truncate_answer_lost,
-                                  truncate_request_lost, session_goes_on,     next_leader,     session_ends};
+                                  truncate_request_lost, session_goes_on,     next_leader,     session_ends,
+                                  truncate_passed_by_recall};
 
     return cases_run("sleep", tests, ARRAY_SIZE(tests));
 }
