@@ -100,6 +100,7 @@ static struct request *incoming(struct tc_mount *m)
         takeover_mem_populate(m->keep, q->raw, FUSE_BUF_SIZE);
         takeover_mem_add_kind(q, RECORD_REQUEST);
     }
+    takeover_mem_renew(m->keep, q); /* A large request stays in this record, and the next daemon must handle it after the earlier ones. */
     return q;
 }
 

@@ -431,6 +431,11 @@ uint64_t takeover_mem_order(const void *record)
     return slot_of(record)->order;
 }
 
+void takeover_mem_renew(struct takeover_mem *k, void *record)
+{
+    slot_of(record)->order = ++k->head->order;
+}
+
 struct takeover_mem_blocks *takeover_mem_blocks(void *record)
 {
     return &slot_of(record)->bytes;

@@ -101,6 +101,8 @@ void takeover_mem_swap_kind(void *record, enum takeover_mem_kind from, enum take
 bool takeover_mem_has_kind(const void *record, enum takeover_mem_kind kind);
 size_t takeover_mem_size(const void *record);
 uint64_t takeover_mem_order(const void *record); /* higher for records that were allocated later */
+/* Orders @record as if it had just been allocated. This changes its ID. */
+void takeover_mem_renew(struct takeover_mem *k, void *record);
 struct takeover_mem_blocks *takeover_mem_blocks(void *record);
 /* A field for the file offset at which an append was placed, plus one. It is 0 in a new record. */
 uint64_t *takeover_mem_append_offset(void *record);

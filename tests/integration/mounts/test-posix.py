@@ -223,14 +223,15 @@ def bulk_writeback_in_outage(c, a, b):
     assert any(reads_in_outage('%s/%d' % (a, n)) < pages // 2 for n in range(4))  # Promise: strict-pages
 
 
+def take_over(mount):
+    old = mount.served_by()
+    os.kill(old, signal.SIGKILL)
+    wait_until('the next daemon', lambda: mount.served_by() not in (0, old))
+
+
 @suite.case
 def pages_in_takeover(c, a, b):
     """No page outlives its lease if a daemon takes over during the outage. The stores survive, even a second takeover."""
-    def take_over():
-        old = c.mounts[0].served_by()
-        os.kill(old, signal.SIGKILL)
-        wait_until('the next daemon', lambda: c.mounts[0].served_by() not in (0, old))
-
     names, size, page = ('stored', 'sent', 'read'), 64 * PAGE, 'm' + 'o' * (PAGE - 1)
     for name in names:
         write('%s/%s' % (b, name), 'o' * size)
@@ -245,13 +246,13 @@ def pages_in_takeover(c, a, b):
         with stopped(*(c.daemons['meta-%d' % n] for n in (1, 2, 3)), *(c.daemons['storage-%d' % n] for n in (1, 2, 3))):
             truncation, reader = pool.submit(truncate_once, fds['sent']), pool.submit(os.pread, fds['read'], 1, 0)
             assert are_blocked(reader)  # Its READ keeps the first page locked.
-            take_over()
+            take_over(c.mounts[0])
             for name in names:  # Promise: strict-pages
                 wait_until('the invalidation of "%s"' % name, lambda: cached_pages(maps[name]) == 0, 20)
             error = truncation.result(60)
             calls = [pool.submit(os.fsync, fds['stored']), pool.submit(os.pread, fds['stored'], 2, PAGE),
                      pool.submit(os.pwrite, fds['stored'], b'w', 1), pool.submit(os.pwrite, fds['sent'], b'w', 2 * PAGE)]
-            take_over()
+            take_over(c.mounts[0])
             assert are_blocked(*calls)
         assert error in (errno.ETIMEDOUT, errno.EINTR), error  # Promise: truncate-interrupted
         assert [call.result(60) for call in (reader, *calls)] == [b'o', None, b'mo', 1, 1]
@@ -260,6 +261,27 @@ def pages_in_takeover(c, a, b):
         for name, allowed in expected.items():
             content = os.pread(fds[name], 2 * size, 0).decode()
             assert content in allowed and os.fstat(fds[name]).st_size == len(content) and read('%s/%s' % (b, name)) == content, name
+
+
+@suite.case
+def write_order_in_takeover(c, a, b):
+    """A daemon that takes over applies a large write after the mapped page that its predecessor acknowledged earlier."""
+    size = 200 * PAGE  # Such a request is too large to be copied to a new record.
+    write(b + '/file', 'o' * size)
+    with opened(a + '/file') as fd, mmap.mmap(fd, size) as mapping, ThreadPoolExecutor(1) as pool:
+        assert mapping[:1] == b'o'
+        os.pwrite(fd, b'o', size - 1)  # The next write need not ask for the file's capabilities first.
+        os.fsync(fd)
+        mapping[:1] = b'm'
+        with stopped(*(c.daemons['meta-%d' % n] for n in (1, 2, 3))):
+            take_over(c.mounts[0])
+            wait_until('the invalidation', lambda: cached_pages(mapping) == 0, 20)
+            writer = pool.submit(os.pwrite, fd, b'w' * size, 0)
+            assert are_blocked(writer)
+            take_over(c.mounts[0])
+        assert writer.result(60) == size
+        os.fsync(fd)
+    assert read(b + '/file') == 'w' * size
 
 
 # ---- locks ----
@@ -549,7 +571,7 @@ CASES = [data_reaches_the_disks, directory_locks, deadlock_despite_signals, lock
          largest_atomic_appends, noappend, access_acl, reads_keep_the_access_time, future_mtime, parent_of_moved_directory,
          setgid_after_a_change, chown_without_ids, running_program, mount_point_is_renamed_or_deleted, notifications,
          unsupported_operations, smallest_clone, trash_keeps_data, snapshot_files, strict_pages, only_fsync_waits, synchronous_metadata,
-         no_quorum, pages_in_outage, bulk_writeback_in_outage, pages_in_takeover]
+         no_quorum, pages_in_outage, bulk_writeback_in_outage, pages_in_takeover, write_order_in_takeover]
 
 
 def main():
