@@ -143,6 +143,13 @@ static void about(struct actor *a, enum call_effect kind, uint64_t ino, uint64_t
     excuses_call_begins(a);
 }
 
+static void about_names(struct actor *a, enum call_effect kind, uint64_t dir, const char *name, uint64_t new_dir, const char *new_name)
+{
+    a->subject.names[0] = name;
+    a->subject.names[1] = new_name;
+    about(a, kind, dir, new_dir);
+}
+
 /* Scripted cases pass files from one actor to another, and such a call has no subject. */
 static void about_file(struct actor *a, enum call_effect kind, const struct tc_file *f)
 {
@@ -332,7 +339,7 @@ int a_make(struct actor *a, uint64_t parent, const char *name, uint32_t mode, bo
 {
     CALL(a, S_ISDIR(mode) ? "mkdir" : "create",
          tc_make(a->cl->tc, parent, name, mode, 0, NULL, &cred, excl, on_entry, a));
-    about(a, CALL_CREATES, parent, 0);
+    about_names(a, CALL_CREATES, parent, name, 0, NULL);
     return call_wait(a);
 }
 
@@ -340,28 +347,29 @@ int a_symlink(struct actor *a, uint64_t parent, const char *name, const char *ta
 {
     CALL(a, "symlink",
          tc_make(a->cl->tc, parent, name, S_IFLNK | 0777, 0, target, &cred, true, on_entry, a));
-    about(a, CALL_CREATES, parent, 0);
+    about_names(a, CALL_CREATES, parent, name, 0, NULL);
     return call_wait(a);
 }
 
 int a_link(struct actor *a, uint64_t ino, uint64_t parent, const char *name)
 {
     CALL(a, "link", tc_link(a->cl->tc, ino, parent, name, on_entry, a));
-    about(a, CALL_NAMES, parent, 0);
+    a->subject.linked = ino;
+    about_names(a, CALL_NAMES, parent, name, 0, NULL);
     return call_wait(a);
 }
 
 int a_unlink(struct actor *a, uint64_t parent, const char *name, bool dir)
 {
     CALL(a, dir ? "rmdir" : "unlink", tc_unlink(a->cl->tc, parent, name, dir, on_status, a));
-    about(a, CALL_DELETES, parent, 0);
+    about_names(a, CALL_DELETES, parent, name, 0, NULL);
     return call_wait(a);
 }
 
 int a_replace_if(struct actor *a, uint64_t dir, const char *name, const char *new_name, const struct expected *expect)
 {
     CALL(a, "rename", tc_rename_if(a->cl->tc, dir, name, dir, new_name, 0, NULL, expect, NULL, on_status, a));
-    about(a, CALL_NAMES, dir, 0);
+    about_names(a, CALL_NAMES, dir, name, dir, new_name);
     return call_wait(a);
 }
 
@@ -381,7 +389,7 @@ int a_rename(struct actor *a, uint64_t parent, const char *name, uint64_t new_pa
              uint32_t flags)
 {
     CALL(a, "rename", tc_rename(a->cl->tc, parent, name, new_parent, new_name, flags, on_status, a));
-    about(a, CALL_NAMES, parent, new_parent);
+    about_names(a, CALL_NAMES, parent, name, new_parent, new_name);
     return call_wait(a);
 }
 
@@ -647,6 +655,7 @@ static void cancel_call(void *arg)
 static int lock_call(struct actor *a, struct tc_file *f, const struct file_lock *l, uint64_t wait_ns)
 {
     CALL(a, l->type == LOCK_UNLOCK ? "unlock" : "lock", a->cancel = tc_lock(a->cl->tc, f, l, wait_ns > 0, on_status, a));
+    a->subject.locks = true;
     about_file(a, CALL_READS, f);
     if (wait_ns) {
         a->cancel_at = sim_now(a->c->s) + wait_ns;

@@ -34,7 +34,14 @@ struct call_subject {
         CALL_SYNCS_DIR,
     } kind;
     bool checks_directory; /* It truncates inos[0] or opens it for writing, which reports a loss in its directory. */
+    bool locks;       /* It takes or releases a lock on inos[0]. */
     uint64_t inos[2]; /* 0: none */
+    const char *names[2]; /* the names that it changes in those directories, valid only during the call; NULL: none */
+    uint64_t name;      /* the key of the first (changes.h), or 0 */
+    uint64_t linked;    /* the inode that gets another name, or 0 */
+    uint64_t directory; /* of inos[0], if the call has failed and its client knows that (check_losses.c) */
+    bool recorded;      /* It is among the changes of the cluster, at the index `change`. */
+    size_t change;
     uint64_t since;   /* when the call began, or when its file was opened */
 };
 

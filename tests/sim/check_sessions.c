@@ -8,6 +8,7 @@
 #include "client/inodes/inodes.h"
 #include "client/writeback/writeback.h"
 #include "meta/fsm/fsm.h"
+#include "sim/check_losses.h"
 #include "sim/excuses.h"
 
 #define LATE_NS (15 * NS_PER_S)   /* A message from the time of the faults may be delayed for 12 s. */
@@ -114,7 +115,10 @@ static void after_step(struct cluster *c)
         /* The fence of a client that is not suspended takes nothing that it can use, and excuses nothing (PROTOCOL 3.6). */
         if (w->told < w->incarnation && !(cl->outage.causes & OUTAGE_REVOKED) && is_suspended(cl))
             servers_take(cl, OUTAGE_REVOKED);
-        if (cl->outage.causes && has_recovered(cl, w))
+    }
+    check_losses(c, s ? meta_server_fsm(s) : NULL, advanced);
+    for (struct client *cl = c->clients; cl < c->clients + c->opt.n_client; cl++) {
+        if (cl->outage.causes && has_recovered(cl, &watch.clients[cl->index]))
             outage_end(cl);
     }
 }

@@ -109,6 +109,7 @@ void client_died(struct client *cl, const char *why)
     l->ended = sim_now(cl->c->s);
     l->struck = MIN(l->struck, l->ended);
     cl->outage = (struct outage){0};
+    cl->losses = (struct losses){0};
     cluster_log(cl->c, "client %u life %u ended: %s", cl->index, cl->life, why);
     client_new_life(cl);
 }
@@ -678,6 +679,7 @@ void cluster_free(struct cluster *c)
         takeover_mem_close(c->clients[i].keep);
     log_cluster = NULL;
     log_set_sink(NULL, NULL);
+    free(c->changes);
     free(c->lives);
     free(c);
 }

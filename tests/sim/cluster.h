@@ -88,6 +88,10 @@ struct store {
     bool down;  /* not to be started by the nemesis */
 };
 
+struct checkpoint { /* the true times of a call after which no earlier loss is left to report */
+    uint64_t begun, ended;
+};
+
 struct client {
     struct cluster *c;
     struct sim_node *node;
@@ -105,11 +109,15 @@ struct client {
         uint64_t ended;              /* the end of the last one; 0: this process has had none; UINT64_MAX: it goes on */
         uint64_t severe_ended;       /* the same for the last one that is over, and was more than a revocation */
         uint64_t synced;             /* when the first fsync after it has returned */
-        unsigned failed_syncfs;      /* the number of calls of syncfs that have failed since */
+        unsigned failed_syncfs;      /* the number of calls of syncfs that have failed since; overlapping ones count once */
+        uint64_t syncfs_failed;      /* when the last one has returned */
     } outage;
     uint64_t sync_errors; /* the number of failed calls of fsync and syncfs */
-    uint64_t name_added;   /* the true time at which the last call that adds a name has ended */
-    uint64_t names_synced; /* when the last successful fsync began, which covers all earlier metadata operations */
+    struct losses { /* excuses.c; true times, or 0 if this process has lost nothing of the kind */
+        uint64_t first;        /* of its real losses */
+        uint64_t operation;    /* of the last one that was a metadata operation */
+        struct checkpoint synced; /* its last successful fsync of anything */
+    } losses;
     uint64_t kills;
     uint64_t deaths; /* kills that ended what it had not synced */
     struct takeover_mem *keep; /* its state outlives it; NULL: it does not */
@@ -152,6 +160,8 @@ struct cluster {
     void *strike_arg;
     void (*after_step)(struct cluster *c); /* check_sessions.h, or NULL */
     struct ledger *ledger;                 /* excuses.c */
+    struct recorded_change *changes;       /* changes.h, in the order in which they began */
+    size_t n_changes, changes_cap;
     bool disks_were_full;                  /* The fault `full` has struck. */
     bool stopping;  /* actors end at their next operation */
     bool failed;

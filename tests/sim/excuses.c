@@ -2,16 +2,24 @@
 /* The outages of clients, and a ledger of what they did to each inode, which says whether a call may report a loss. See excuses.h. */
 #include "sim/excuses.h"
 
+#include <string.h>
 #include <uthash.h>
 
 struct ledger {
     uint64_t ino;
+    uint64_t created_in; /* the directory, or 0 */
     /* Each mask has a bit for each client. */
     uint32_t altered;   /* It has created the inode, or changed its attributes. */
     uint32_t written;   /* It has changed the data. */
-    uint32_t contested; /* It and another client have changed the data, one of them during an outage of the other. */
+    uint32_t locked;    /* It has asked for a lock. */
     uint64_t reported[CLIENTS_MAX]; /* when the client first reported a loss here since its last outage, or an older time */
     uint64_t directory_reported[CLIENTS_MAX]; /* the same for a loss in its directory */
+    struct inode_losses {
+        uint64_t last;  /* when the client last lost its data, or an operation on it or in it */
+        uint64_t below; /* the same for an attribute change below it */
+        uint64_t contested; /* when it and another client last changed the data, one of them during an outage of the other */
+        struct checkpoint changed, synced;
+    } losses[CLIENTS_MAX];
     UT_hash_handle hh;
 };
 
@@ -54,8 +62,12 @@ static void contest(const struct actor *a, bool killed)
 
     l->written |= 1U << a->cl->index;
     for (const struct client *cl = a->c->clients; cl < a->c->clients + a->c->opt.n_client; cl++) {
-        if (cl != a->cl && (cl->outage.causes || killed))
-            l->contested |= 1U << cl->index | 1U << a->cl->index;
+        const uint64_t until = sim_now(a->c->s) + (killed ? UNANSWERED_NS : 0);
+
+        if (cl == a->cl || !(cl->outage.causes || killed))
+            continue;
+        l->losses[cl->index].contested = MAX(l->losses[cl->index].contested, until);
+        l->losses[a->cl->index].contested = MAX(l->losses[a->cl->index].contested, until);
     }
 }
 
@@ -95,15 +107,6 @@ static bool is_struck(const struct life *l, uint64_t from, uint64_t to)
     return (l->lost || l->outage) && l->struck <= to && l->ended >= from;
 }
 
-bool outage_of_another(const struct client *cl, uint64_t from, uint64_t to)
-{
-    for (const struct life *l = cl->c->lives; l < cl->c->lives + cl->c->n_lives; l++) {
-        if (l->client != cl->index && is_struck(l, from, to))
-            return true;
-    }
-    return false;
-}
-
 struct exposure exposure_of(const struct cluster *c, uint32_t life, uint64_t from, uint64_t to)
 {
     const struct life *first = &c->lives[life];
@@ -122,26 +125,15 @@ struct exposure exposure_of(const struct cluster *c, uint32_t life, uint64_t fro
 
 struct attempt attempt_begin(const struct actor *a)
 {
-    return (struct attempt){.cl = a->cl, .life = a->cl->life, .last_life = a->cl->life, .begun = sim_now(a->c->s),
-                            .names_synced = a->cl->names_synced};
-}
-
-static bool adds_name(const struct call_subject *s)
-{
-    return s->kind == CALL_CREATES || s->kind == CALL_NAMES;
+    return (struct attempt){.cl = a->cl, .life = a->cl->life, .last_life = a->cl->life, .begun = sim_now(a->c->s)};
 }
 
 void attempt_acknowledged(const struct actor *a, struct attempt *t)
 {
-    bool unsynced = a->cl->name_added >= t->names_synced;
-
-    for (unsigned i = 0; i < a->c->n_actors; i++) {
-        const struct actor *other = a->c->actors[i];
-
-        unsynced = unsynced || (other->cl == a->cl && !other->done && other->calling && adds_name(&other->subject));
-    }
     t->last_life = a->cl->life;
-    t->follows_name = a->subject.kind == CALL_DELETES && unsynced;
+    t->acknowledged = sim_now(a->c->s);
+    t->ino = a->subject.inos[0];
+    t->name = a->subject.name;
 }
 
 struct exposure attempt_exposure(const struct attempt *t)
@@ -149,15 +141,9 @@ struct exposure attempt_exposure(const struct attempt *t)
     return exposure_of(t->cl->c, t->life, t->begun, t->cl->c->lives[t->last_life].ended);
 }
 
-bool attempt_may_be_lost(const struct attempt *t, bool contradicted)
+bool attempt_may_be_lost(const struct attempt *t)
 {
-    const struct exposure x = attempt_exposure(t);
-
-    if (!t->cl->c->opt.behind)
-        return false;
-    if (x.died || (x.causes & (OUTAGE_NO_RESEND | OUTAGE_EVICTED)))
-        return true;
-    return (x.causes & OUTAGE_REVOKED) && (contradicted || t->follows_name);
+    return t->cl->c->opt.behind && (attempt_exposure(t).died || operation_was_lost(t->cl, t->ino, t->name, t->begun, t->acknowledged));
 }
 
 bool attempt_await_outcome(struct actor *a, const struct attempt *t, uint64_t dir)
@@ -174,10 +160,131 @@ bool attempt_await_outcome(struct actor *a, const struct attempt *t, uint64_t di
     return false;
 }
 
+/* ---- real losses ---- */
+
+static void loses(struct client *cl, uint64_t ino)
+{
+    cl->losses.first = cl->losses.first ? cl->losses.first : sim_now(cl->c->s);
+    if (ino)
+        ledger_of(cl->c, ino)->losses[cl->index].last = sim_now(cl->c->s);
+}
+
+void excuses_operation_lost(struct client *cl, const struct recorded_change *op)
+{
+    cl->losses.operation = sim_now(cl->c->s);
+    for (size_t k = 0; k < ARRAY_SIZE(op->dirs); k++) {
+        loses(cl, op->dirs[k]);
+        loses(cl, op->inos[k]);
+    }
+    for (uint64_t dir = op->names[0] ? 0 : op->dirs[0]; dir; dir = ledger_of(cl->c, dir)->created_in) /* PROTOCOL 11.14 */
+        ledger_of(cl->c, dir)->losses[cl->index].below = cl->losses.operation;
+}
+
+void excuses_data_unsent(struct client *cl, uint64_t ino)
+{
+    const struct ledger *l = ledger_of(cl->c, ino);
+    const struct inode_losses *x = &l->losses[cl->index];
+    const bool locked = l->locked & 1U << cl->index;
+    const unsigned causes = cl->outage.causes;
+
+    if (x->contested > x->synced.begun || (causes & OUTAGE_DISCARDS) || (locked && (causes & OUTAGE_EXPIRED))) /* PROTOCOL 3.8, 9.3 */
+        loses(cl, ino);
+}
+
+bool inode_may_have_lost(const struct client *cl, uint64_t ino, uint64_t since)
+{
+    return ledger_of(cl->c, ino)->losses[cl->index].last >= since;
+}
+
+/* Whether the client's process had a loss at the time @lost, and no call like @s had got past it when that of @a began. */
+static bool is_unreported(const struct actor *a, uint64_t lost, const struct checkpoint *s)
+{
+    const uint64_t first = a->cl->losses.first;
+
+    return first && lost >= first && (s->begun <= lost || a->subject.since <= s->ended);
+}
+
+static bool has_loss(const struct actor *a, const struct ledger *l)
+{
+    const struct inode_losses *x = &l->losses[a->cl->index];
+
+    return is_unreported(a, x->last, &x->changed) && is_unreported(a, x->last, &x->synced);
+}
+
+static bool has_loss_below(const struct actor *a)
+{
+    const struct inode_losses *x = &ledger_of(a->c, a->subject.inos[0])->losses[a->cl->index];
+
+    return a->subject.kind == CALL_SYNCS_DIR && is_unreported(a, x->below, &x->synced);
+}
+
+static bool has_any_loss(const struct actor *a)
+{
+    const struct ledger *l = a->c->ledger;
+
+    while (l && !has_loss(a, l))
+        l = l->hh.next;
+    return l;
+}
+
+/* Like has_loss(), for the directory of the call's file. If the client no longer knows that, any lost operation counts. */
+static bool directory_has_loss(const struct actor *a)
+{
+    return a->subject.directory ? has_loss(a, ledger_of(a->c, a->subject.directory)) : a->cl->losses.operation != 0;
+}
+
+/* A request that could delete something fails if it was sent behind an operation that is then lost (PROTOCOL 11.4). */
+static bool follows_loss(const struct actor *a)
+{
+    const struct call_subject *s = &a->subject;
+
+    return (s->kind == CALL_DELETES || s->names[1] || (s->kind == CALL_WRITES && s->checks_directory)) &&
+           a->since <= a->cl->losses.operation;
+}
+
+static void record_checkpoint(const struct actor *a)
+{
+    const struct call_subject *s = &a->subject;
+    const struct checkpoint call = {a->since, sim_now(a->c->s)};
+    const bool syncs = s->kind == CALL_SYNCS || s->kind == CALL_SYNCS_DIR;
+
+    if (syncs)
+        a->cl->losses.synced = call;
+    for (size_t k = 0; k < ARRAY_SIZE(s->inos) && s->inos[k] && (syncs || s->name); k++) {
+        struct inode_losses *x = &ledger_of(a->c, s->inos[k])->losses[a->cl->index];
+
+        *(syncs ? &x->synced : &x->changed) = (struct checkpoint){s->since, call.ended};
+    }
+}
+
+/* ---- calls ---- */
+
+static void record_change(struct actor *a)
+{
+    struct call_subject *s = &a->subject;
+    struct recorded_change *x;
+
+    s->recorded = true;
+    s->change = change_begin(a->cl);
+    x = &a->c->changes[s->change];
+    for (size_t k = 0; k < ARRAY_SIZE(s->names) && s->names[k]; k++) {
+        x->dirs[k] = s->inos[k];
+        x->names[k] = name_key(s->inos[k], s->names[k], strlen(s->names[k]));
+    }
+    s->name = x->names[0];
+    x->inos[0] = s->name ? s->linked : s->inos[0];
+    x->takes_name = s->kind == CALL_DELETES || s->names[1];
+    x->writes = s->kind == CALL_WRITES;
+}
+
 void excuses_call_begins(struct actor *a)
 {
     if (!is_judged(a))
         return;
+    if (a->c->opt.behind && (a->subject.names[0] || a->subject.kind == CALL_WRITES || a->subject.kind == CALL_ALTERS))
+        record_change(a);
+    if (a->subject.locks)
+        ledger_of(a->c, a->subject.inos[0])->locked |= 1U << a->cl->index;
     if (a->subject.kind == CALL_WRITES)
         contest(a, false);
     if (a->subject.kind == CALL_ALTERS)
@@ -188,6 +295,14 @@ static bool reports_loss(int status)
 {
     return status == -TC_E_IO || status == -TC_E_FENCED || status == -TC_E_LEASE_LOST || status == -TC_E_SESSION_EXPIRED ||
            status == -TC_E_SESSION_UNKNOWN || status == -TC_E_NOSPC;
+}
+
+static void change_ended(const struct actor *a, int status)
+{
+    struct recorded_change *x = &a->c->changes[a->subject.change];
+
+    x->ended = sim_now(a->c->s) + (status == ACTOR_KILLED ? UNANSWERED_NS : 0);
+    x->state = status == 0 || status == ACTOR_KILLED || reports_loss(status) ? CHANGE_APPLIED : CHANGE_FAILED;
 }
 
 /* Whether an outage that @ended then may still be reported on this inode: once, and to whatever had begun by then (PROTOCOL 4.5). */
@@ -203,11 +318,13 @@ static bool inode_may_report(const struct actor *a, const struct ledger *l)
     const struct outage *o = &a->cl->outage;
     const enum call_effect kind = a->subject.kind;
     const uint32_t me = 1U << a->cl->index;
-    const bool names = adds_name(&a->subject) || kind == CALL_DELETES || kind == CALL_ALTERS || kind == CALL_SYNCS_DIR;
+    const bool names = a->subject.names[0] || kind == CALL_ALTERS || kind == CALL_SYNCS_DIR;
 
+    if (!has_loss(a, l) && !follows_loss(a) && !(kind == CALL_ALTERS && directory_has_loss(a)))
+        return false;
     if ((l->written & me) && may_report(a, l, o->severe_ended))
         return true;
-    if ((l->written & l->contested & me) && may_report(a, l, o->ended)) /* PROTOCOL 3.8 */
+    if ((l->written & me) && l->losses[a->cl->index].contested && may_report(a, l, o->ended)) /* PROTOCOL 3.8 */
         return true;
     return a->c->opt.behind && (names || (l->altered & me)) && may_report(a, l, o->ended); /* PROTOCOL 11.9 */
 }
@@ -221,6 +338,14 @@ static unsigned files_at_risk(const struct actor *a)
     return n;
 }
 
+/* It reports for any file, and so do all calls of syncfs that are waiting with it. */
+static bool syncfs_may_report(const struct actor *a)
+{
+    const struct outage *o = &a->cl->outage;
+
+    return a->since <= MAX(o->ended, o->syncfs_failed) ? has_any_loss(a) : o->failed_syncfs < files_at_risk(a);
+}
+
 /* PROTOCOL 11.9 */
 static bool reports_for_directory(const struct actor *a, int status)
 {
@@ -228,12 +353,15 @@ static bool reports_for_directory(const struct actor *a, int status)
 
     if (status != -TC_E_IO || !a->subject.checks_directory || !a->c->opt.behind || !o->ended)
         return false;
+    if (!directory_has_loss(a) && !follows_loss(a))
+        return false;
     return o->causes || ledger_of(a->c, a->subject.inos[0])->directory_reported[a->cl->index] < o->ended;
 }
 
 static bool is_excused(const struct actor *a)
 {
     const struct outage *o = &a->cl->outage;
+    const struct losses *losses = &a->cl->losses;
     const struct call_subject *s = &a->subject;
     const bool syncs = s->kind == CALL_SYNCS || s->kind == CALL_SYNCS_DIR;
 
@@ -241,11 +369,11 @@ static bool is_excused(const struct actor *a)
         return false;
     if ((o->causes & ~(unsigned)OUTAGE_REVOKED) || s->since <= o->severe_ended) /* Its requests and locks have ended with the session. */
         return true;
-    if (syncs && !s->inos[0] && (a->since <= o->ended || o->failed_syncfs < files_at_risk(a))) /* syncfs reports for any file. */
+    if (syncs && !s->inos[0] && syncfs_may_report(a))
         return true;
-    if (syncs && a->c->opt.behind && (o->causes || a->since <= o->synced)) /* PROTOCOL 11.14 */
+    if (syncs && is_unreported(a, losses->operation, &losses->synced) && (o->causes || a->since <= o->synced)) /* PROTOCOL 11.14 */
         return true;
-    return (s->inos[0] && inode_may_report(a, ledger_of(a->c, s->inos[0]))) ||
+    return has_loss_below(a) || (s->inos[0] && inode_may_report(a, ledger_of(a->c, s->inos[0]))) ||
            (s->inos[1] && inode_may_report(a, ledger_of(a->c, s->inos[1])));
 }
 
@@ -256,17 +384,18 @@ void excuses_call_ended(struct actor *a, int status)
     const bool syncs = s->kind == CALL_SYNCS || s->kind == CALL_SYNCS_DIR;
     const uint64_t now = sim_now(a->c->s);
 
+    if (status == 0 && s->kind == CALL_CREATES)
+        ledger_of(a->c, a->ino)->created_in = s->inos[0];
     if (!is_judged(a))
         return;
-    if (adds_name(s))
-        a->cl->name_added = now;
-    if (syncs && status == 0)
-        a->cl->names_synced = MAX(a->cl->names_synced, a->since);
-    if (status == ACTOR_KILLED) {
-        if (s->kind == CALL_WRITES)
-            contest(a, true);
+    if (s->recorded)
+        change_ended(a, status);
+    if (status == 0)
+        record_checkpoint(a);
+    if (s->kind == CALL_WRITES)
+        contest(a, status == ACTOR_KILLED);
+    if (status == ACTOR_KILLED)
         return;
-    }
     if (status == 0 && s->kind == CALL_CREATES)
         ledger_of(a->c, a->ino)->altered |= 1U << a->cl->index;
     a->excused = reports_for_directory(a, status);
@@ -276,12 +405,19 @@ void excuses_call_ended(struct actor *a, int status)
     }
     a->excused = status < 0 && is_excused(a);
     a->cl->sync_errors += syncs && status < 0;
+    if (s->kind == CALL_SYNCS_DIR && status == -TC_E_IO && a->since > o->ended) /* It has reported all that there was. */
+        record_checkpoint(a);
     if (syncs && a->since > o->ended) {
         o->synced = MIN(o->synced, now);
-        o->failed_syncfs += !s->inos[0] && status < 0;
+        if (!s->inos[0] && status < 0) {
+            o->failed_syncfs += a->since > o->syncfs_failed;
+            o->syncfs_failed = now;
+        }
     }
     /* The error of a descriptor that has failed for good leaves the report to later ones pending (PROTOCOL 3.8). */
     if ((s->kind == CALL_READS || s->kind == CALL_WRITES) && s->since <= o->ended)
+        return;
+    if (s->names[0] && a->since <= o->ended) /* So does a request that has failed with its session, or behind a lost operation. */
         return;
     for (size_t k = 0; k < ARRAY_SIZE(s->inos) && reports_loss(status) && !o->causes; k++) {
         uint64_t *reported = &ledger_of(a->c, s->inos[k])->reported[a->cl->index];

@@ -11,6 +11,9 @@
 #pragma once
 
 #include "sim/actor.h"
+#include "sim/changes.h"
+
+#define UNANSWERED_NS (60 * NS_PER_S) /* A request whose outcome is unknown may take effect for so long. */
 
 enum outage_cause {
     OUTAGE_REVOKED = 1, /* PROTOCOL 2.8 */
@@ -25,9 +28,6 @@ enum outage_cause {
 /* Begins an outage of @cl, or adds a cause to the present one. It lasts for at least @ns. */
 void outage_begin(struct client *cl, enum outage_cause cause, uint64_t ns);
 void outage_end(struct client *cl);
-
-/* Whether a client other than @cl has had an outage or died between these true times. That can cost @cl an operation (11.9). */
-bool outage_of_another(const struct client *cl, uint64_t from, uint64_t to);
 
 /* What has happened to a process while it had a change that was not durable. */
 struct exposure {
@@ -44,9 +44,8 @@ struct attempt {
     struct client *cl;
     uint32_t life;         /* in which it began */
     uint32_t last_life;    /* in which it was acknowledged */
-    uint64_t begun;
-    uint64_t names_synced; /* of its client, when it began */
-    bool follows_name;     /* It is a deletion, and a new name before it in the write-back log may be unsent. */
+    uint64_t begun, acknowledged;
+    uint64_t ino, name;    /* of its call, as operation_was_lost() takes them */
 };
 
 /* Call these just before a change, and when it has been acknowledged. */
@@ -54,17 +53,20 @@ struct attempt attempt_begin(const struct actor *a);
 void attempt_acknowledged(const struct actor *a, struct attempt *t);
 /* What has happened to a metadata operation so far. It leaves the write-back log no later than at the end of its life. */
 struct exposure attempt_exposure(const struct attempt *t);
-/*
- * Whether PROTOCOL 11.9 allows the loss of an acknowledged metadata operation. @contradicted: another client may have changed its name or
- * its inode, or replaced a mark that it needs.
- */
-bool attempt_may_be_lost(const struct attempt *t, bool contradicted);
+/* Whether an acknowledged metadata operation has been lost as PROTOCOL 11.9 allows, or its process has died before it was durable. */
+bool attempt_may_be_lost(const struct attempt *t);
 /* Syncs the directory @dir until the operation is durable or lost. Returns false if its client has died instead. */
 bool attempt_await_outcome(struct actor *a, const struct attempt *t, uint64_t dir);
+
+/* Whether the protocol has allowed @cl to lose data of @ino, or an operation on it, since the true time @since. */
+bool inode_may_have_lost(const struct client *cl, uint64_t ino, uint64_t since);
 
 /* actor.c reports each call that has a subject when it begins, and every call when it has ended. */
 void excuses_call_begins(struct actor *a);
 void excuses_call_ended(struct actor *a, int status);
+/* check_losses.c reports each operation that @cl has dropped, and each file of which it has unsent data during an outage. */
+void excuses_operation_lost(struct client *cl, const struct recorded_change *op);
+void excuses_data_unsent(struct client *cl, uint64_t ino);
 void excuses_free(struct cluster *c);
 
 /*

@@ -232,6 +232,7 @@ static int counter_read(struct actor *a, struct lockers *t, struct locker *k, un
 static void increment(struct actor *a, struct lockers *t, struct locker *k, unsigned family)
 {
     struct counter *n = &t->counters[k->file][family];
+    struct attempt write;
     uint64_t v;
     int r;
 
@@ -242,11 +243,18 @@ static void increment(struct actor *a, struct lockers *t, struct locker *k, unsi
     v++;
     if (!same_process(k))
         return;
+    write = attempt_begin(a);
     r = a_write(a, k->f, &v, sizeof v, family * COUNTER_AT, false);
-    if (r == 0 && same_process(k))
-        r = a_fsync(a, k->f);
-    else if (r == 0)
+    attempt_acknowledged(a, &write);
+    if (r == 0 && !same_process(k))
         return;
+    r = r ? r : a_fsync(a, k->f);
+    if (r && a->subject.kind == CALL_SYNCS) { /* Others may continue from this value before it is settled. */
+        r = settle_write(a, &write, r);
+        n->acked = MAX(n->acked, r == 0 ? v : 0);
+        if (r == 0)
+            return;
+    }
     if (r) {
         if (!outcome_unknown(a, r, "write"))
             cluster_fail(a->c, "locks%u: write or sync failed: %s", k->file, tc_error_name(r));

@@ -8,7 +8,7 @@ sim_dep = declare_dependency(link_with: sim_lib, include_directories: tests_inc,
 # The whole cluster: needs every library.
 cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster.c', 'command_line.c', 'damage.c', 'guests.c', 'keyring.c', 'lockers.c',
   'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'nemesis_mounts.c',
-  'excuses.c', 'nemesis_evict.c',
+  'changes.c', 'excuses.c', 'nemesis_evict.c',
   'nemesis_classes.c',
   'nemesis_sync.c', 'kernel.c', 'nemesis_host.c', 'nemesis_move.c', 'nemesis_replicas.c', 'operator.c', 'registers.c', 'restore.c',
   'rules.c', 'workload_scans.c', 'workload_snapshots.c', 'workload_trash.c', 'workload_walks.c', 'turns.c', 'workload.c')
@@ -27,7 +27,7 @@ oracle_lib = static_library('oracle', 'oracle.c', 'oracle_probe.c', 'oracle_rete
   'stripe_faults.c', 'stub_oracle.c', 'stripe_oracle.c', 'stripe_tidy.c', include_directories: tests_inc, dependencies: [sim_dep])
 
 sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_digests.c', 'check_fence.c', 'check_issued.c', 'check_raft.c', 'coverage.c',
-  'check_sessions.c', 'restore_work.c', 'stripe_archive.c', 'stripe_work.c', 'workload_outages.c', 'workload_quota.c',
+  'check_losses.c', 'check_sessions.c', 'restore_work.c', 'stripe_archive.c', 'stripe_work.c', 'workload_outages.c', 'workload_quota.c',
   link_with: [oracle_lib, cluster_lib], include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
 
@@ -104,7 +104,7 @@ test('sim versions', sim_versions, args: ['--runs=7', '--time=6'] + fewer_varied
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
 # Volumes that move between their owners.
-sim_owners = executable('sim-owners', 'owners_main.c', 'check_sessions.c', 'seed_runner.c', link_with: cluster_lib,
+sim_owners = executable('sim-owners', 'owners_main.c', 'check_losses.c', 'check_sessions.c', 'seed_runner.c', link_with: cluster_lib,
   include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
 test('sim owners', sim_owners, args: ['--runs=5', '--time=15'] + fewer_varied, suite: 'sim', timeout: 300,

@@ -13,8 +13,7 @@
  *
  * They are also possible again when the client has an outage (excuses.h), and the missing operations are then *unsent*. Each world applies
  * them in their order at any time, and must have done so when the outage is over (PROTOCOL 11.9). It may skip one only if the client has
- * died or lost its session, if another client has changed the tree or has had an outage too, or from the first deletion or rename on, which
- * the loss of a name in any other tree takes with it.
+ * died, or has lost that very operation as the protocol allows (check_losses.h).
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -43,6 +42,7 @@ struct op {
     int d, i, d2, i2;
     uint32_t flags; /* RENAME's; UNLINK: 1 for a directory; MAKE: the kind */
     uint64_t ino;   /* LINK: of what */
+    struct attempt attempt;
 };
 
 struct world {
@@ -69,12 +69,10 @@ struct names {
     unsigned n_recent;
     uint32_t recent_life; /* of the client that did them */
     uint64_t sync_errors; /* of that client before the first */
-    uint64_t recent_since; /* true time of the first */
     struct op unsent[2 * RECENT_MAX];
     unsigned n_unsent;
     uint32_t unsent_life;
     uint64_t unsent_until; /* A batch of a dead client may be applied until then. */
-    bool contested;        /* Another client may have changed the tree while operations were unsent. */
 };
 
 struct names *names_new(struct cluster *c, const char *name)
@@ -247,7 +245,6 @@ static void recent_lost(struct names *n)
     n->n_unsent = n->c->lives[n->recent_life].outage ? n->n_recent : 0;
     n->unsent_life = n->recent_life;
     n->unsent_until = UINT64_MAX;
-    n->contested = false;
     for (unsigned i = 0; i < n->n_recent; i++) {
         n->unsent[i] = n->recent[i].op;
         for (struct world *w = n->recent[i].worlds; w < n->recent[i].worlds + n->recent[i].n; w++) {
@@ -258,26 +255,14 @@ static void recent_lost(struct names *n)
     recent_clear(n);
 }
 
-static bool has_ghosts(const struct names *n)
-{
-    for (unsigned g = 0; g < GHOSTS_MAX; g++)
-        if (n->ghost_until[g])
-            return true;
-    return false;
-}
-
 /* Adds the worlds that follow from @w when its next unsent operation is applied or skipped. */
 static void unsent_step(struct names *n, struct world w)
 {
     const struct life *l = &n->c->lives[n->unsent_life];
     const struct op *op = &n->unsent[__builtin_ctz(w.unsent)];
-    bool deletes = false;
 
     w.unsent &= w.unsent - 1;
-    n->contested = n->contested || has_ghosts(n) || outage_of_another(&n->c->clients[l->client], n->recent_since, UINT64_MAX);
-    for (const struct op *before = n->unsent; before <= op; before++)
-        deletes = deletes || before->verb == UNLINK || before->verb == RENAME;
-    if (n->contested || deletes || l->lost || (l->outage & (OUTAGE_NO_RESEND | OUTAGE_EVICTED)))
+    if (l->lost || attempt_may_be_lost(&op->attempt))
         world_add(n, &w);
     (void)apply(&w.s, op);
     world_add(n, &w);
@@ -508,10 +493,8 @@ static void recent_sync(struct actor *a, struct names *n)
 /* @op was answered, perhaps before it is durable. @worlds: before it. Takes them. */
 static void recent_add(struct actor *a, struct names *n, const struct op *op, struct world *worlds, unsigned n_worlds)
 {
-    if (!n->n_recent) {
+    if (!n->n_recent)
         n->sync_errors = a->cl->sync_errors;
-        n->recent_since = sim_now(a->c->s);
-    }
     n->recent[n->n_recent].worlds = worlds;
     n->recent[n->n_recent].op = *op;
     n->recent[n->n_recent++].n = n_worlds;
@@ -536,11 +519,10 @@ static bool judge_beside_unsent(struct actor *a, struct names *n, const struct o
             n->worlds[i].unsent |= 1u << n->n_unsent;
         n->unsent[n->n_unsent++] = *op;
     }
-    n->contested = n->contested || (r == 0 && !own);
     return own;
 }
 
-static void judge(struct actor *a, struct names *n, const struct op *op, int r)
+static void judge(struct actor *a, struct names *n, struct op *op, int r)
 {
     struct answer x = {.op = op, .a = a, .status = r};
     struct world *before = NULL;
@@ -551,6 +533,7 @@ static void judge(struct actor *a, struct names *n, const struct op *op, int r)
         ghost_add(n, op);
         return;
     }
+    attempt_acknowledged(a, &op->attempt);
     recent_lost(n);
     if (n->n_unsent && judge_beside_unsent(a, n, op, r))
         return;
@@ -646,6 +629,7 @@ static void names_op(struct actor *a, struct names *n)
     if (has_unsent_of(n, a) || (n->n_recent && n->recent_life != a->cl->life))
         return;
     o = get(&n->worlds[0].s, op.d, op.i);
+    op.attempt = attempt_begin(a);
     switch (ghost_free(n) ? sim_below(g, 16) : 15) {
     case 0 ... 5:
         op.verb = MAKE;
@@ -739,21 +723,12 @@ void names_verify(struct actor *a, struct names *n)
  * at the end their difference is what is there. An operation that was acknowledged counts even if its fsync fails, unless PROTOCOL 11.9
  * allows its loss.
  */
-struct blow {
-    struct attempt attempt;
-    uint64_t ended; /* It takes no effect after this time. */
-    int name;
-    bool refused;
-};
-
 struct fight {
     struct cluster *c;
     uint64_t dir;
     struct {
         int64_t made, removed, maybe_made, maybe_removed;
     } n[FIGHT_NAMES];
-    struct blow *blows;
-    size_t n_blows, blows_cap;
 };
 
 struct fight *fight_new(struct cluster *c)
@@ -766,8 +741,6 @@ struct fight *fight_new(struct cluster *c)
 
 void fight_free(struct fight *f)
 {
-    if (f)
-        free(f->blows);
     free(f);
 }
 
@@ -792,41 +765,16 @@ static void fight_check(struct fight *f, int i, int64_t least, int64_t most)
                      name_of(i), f->n[i].made, f->n[i].maybe_made, f->n[i].removed, f->n[i].maybe_removed, least, most);
 }
 
-static size_t blow_begin(const struct actor *a, struct fight *f, int name)
+/* Returns whether the operation that has just been acknowledged has certainly taken effect. */
+static bool blow_lands(struct actor *a, const struct fight *f, struct attempt attempt)
 {
-    if (f->n_blows == f->blows_cap) {
-        f->blows_cap = f->blows_cap ? 2 * f->blows_cap : 256;
-        f->blows = tc_realloc(f->blows, f->blows_cap * sizeof *f->blows);
-    }
-    f->blows[f->n_blows] = (struct blow){.attempt = attempt_begin(a), .ended = UINT64_MAX, .name = name};
-    return f->n_blows++;
-}
-
-/* Another process may have changed the name during the outage, or the client's own earlier deletion of it may be lost. */
-static bool blow_may_be_lost(const struct fight *f, const struct blow *b)
-{
-    const struct exposure x = attempt_exposure(&b->attempt);
-    bool contradicted = outage_of_another(b->attempt.cl, b->attempt.begun, x.ended);
-
-    for (const struct blow *other = f->blows; other < f->blows + f->n_blows; other++) {
-        if (other->name == b->name && !other->refused && other->attempt.begun <= x.ended && other->ended >= x.began)
-            contradicted = contradicted || other->attempt.follows_name || !life_same_process(f->c, other->attempt.life, b->attempt.life);
-    }
-    return attempt_may_be_lost(&b->attempt, contradicted);
-}
-
-/* Returns whether the acknowledged operation number @k has certainly taken effect. */
-static bool blow_lands(struct actor *a, struct fight *f, size_t k)
-{
-    struct attempt attempt;
     int r;
 
-    attempt_acknowledged(a, &f->blows[k].attempt);
-    attempt = f->blows[k].attempt;
+    attempt_acknowledged(a, &attempt);
     r = a->c->opt.behind ? a_fsync_dir(a, f->dir) : 0;
     if (r != 0 && !outcome_unknown(a, r, "fsync of the fight"))
         cluster_fail(a->c, "fight: fsync: %s", tc_error_name(r));
-    return r == 0 || (attempt_await_outcome(a, &attempt, f->dir) && !blow_may_be_lost(f, &f->blows[k]));
+    return r == 0 || (attempt_await_outcome(a, &attempt, f->dir) && !attempt_may_be_lost(&attempt));
 }
 
 void fight_turn(struct actor *a, struct fight *f)
@@ -835,7 +783,7 @@ void fight_turn(struct actor *a, struct fight *f)
     bool make = sim_below(&a->rng, 2);
     int64_t *yes = make ? &f->n[i].made : &f->n[i].removed;
     int64_t *maybe = make ? &f->n[i].maybe_made : &f->n[i].maybe_removed;
-    const size_t k = blow_begin(a, f, i);
+    const struct attempt attempt = attempt_begin(a);
     const uint32_t life = a->cl->life;
     bool unknown = false;
     int r;
@@ -843,15 +791,13 @@ void fight_turn(struct actor *a, struct fight *f)
     ++*maybe; /* until it is known, for the checks of others */
     r = make ? a_make(a, f->dir, name_of(i), S_IFREG | 0644, true) : a_unlink(a, f->dir, name_of(i), false);
     if (r == 0)
-        unknown = !blow_lands(a, f, k);
+        unknown = !blow_lands(a, f, attempt);
     else if (r == (make ? -TC_E_EXIST : -TC_E_NOENT) || (make && r == -TC_E_NOSPC && a->c->disks_were_full))
         unknown = false;
     else if (r != -TC_E_NOSPC && outcome_unknown(a, r, "fight")) /* A call that only reports an earlier loss has no effect. */
         unknown = r != -TC_E_IO || (exposure_of(a->c, life, a->since, UINT64_MAX).causes & ~(unsigned)OUTAGE_REVOKED);
     else
         cluster_fail(a->c, "fight/%s: %s", name_of(i), tc_error_name(r));
-    f->blows[k].ended = sim_now(a->c->s) + (unknown && (r != 0 || !life_same_process(a->c, life, a->cl->life)) ? 60 * NS_PER_S : 0);
-    f->blows[k].refused = r != 0 && !unknown;
     if (unknown)
         return;
     --*maybe;

@@ -2,6 +2,7 @@
 /* Which actor does what. */
 #include "sim/workload.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -33,6 +34,39 @@ int handle_open(struct actor *a, struct handle *h, uint64_t ino, uint32_t flags)
 void handle_close(struct actor *a, struct handle *h)
 {
     a_release(a, h->f, h->kills);
+}
+
+int settle_write(struct actor *a, const struct attempt *t, int status)
+{
+    if (status == -TC_E_NOSPC || !outcome_unknown(a, status, "fsync"))
+        return status;
+    while (actor_ready(a) && life_same_process(a->c, t->life, a->cl->life) && !inode_may_have_lost(a->cl, t->ino, t->begun)) {
+        struct handle h;
+
+        if (a->cl->outage.causes) {
+            actor_sleep(a, 10 * NS_PER_MS);
+            continue;
+        }
+        status = handle_open(a, &h, t->ino, TC_OPEN_READ);
+        if (status == 0) {
+            status = h.kills == a->cl->kills ? a_fsync(a, h.f) : ACTOR_KILLED;
+            handle_close(a, &h);
+        }
+        if (inode_may_have_lost(a->cl, t->ino, t->begun))
+            break;
+        if (status == 0)
+            return 0;
+        if (!outcome_unknown(a, status, "a repeated fsync"))
+            cluster_fail(a->c, "%s of inode %" PRIu64 " on client %u: %s", a->doing, t->ino, a->cl->index, tc_error_name(status));
+    }
+    return ACTOR_KILLED;
+}
+
+int settle_names(struct actor *a, const struct attempt *t, uint64_t dir, int status)
+{
+    if (status == -TC_E_NOSPC || !outcome_unknown(a, status, "fsync"))
+        return status;
+    return attempt_await_outcome(a, t, dir) && !attempt_may_be_lost(t) ? 0 : ACTOR_KILLED;
 }
 
 struct workload *workload_new(struct cluster *c)

@@ -53,6 +53,13 @@ struct handle {
 int handle_open(struct actor *a, struct handle *h, uint64_t ino, uint32_t flags);
 void handle_close(struct actor *a, struct handle *h);
 
+/*
+ * The fsync after the acknowledged change @t has returned @status. If the change must have survived all the same, these functions make it
+ * durable and return 0. Otherwise they return @status, or ACTOR_KILLED if the protocol leaves the outcome open.
+ */
+int settle_write(struct actor *a, const struct attempt *t, int status);
+int settle_names(struct actor *a, const struct attempt *t, uint64_t dir, int status); /* @dir is any directory that stays. */
+
 /* A snapshot of the root: all that it shows was so at one moment, while it was made. */
 struct view {
     char name[12];

@@ -7,7 +7,7 @@
  * the owner's log is empty again, it makes one more call in each directory, and looks at the result. The checks are:
  *
  * - A change that was synced, or that the visitor has seen, is never missing afterwards.
- * - A change is lost only with the owner's process or session, or if the visitor has changed the same name or inode.
+ * - A change is lost only with the owner's process or session, or as PROTOCOL 11.9 allows (check_losses.h).
  * - A surviving owner is told of a lost operation in its directory, and by an fsync. It is not told of a loss that cannot have happened.
  * - Buffered data survives the loss of other operations, and a name that the visitor has taken stays the visitor's.
  */
@@ -35,8 +35,8 @@ struct item {
     uint64_t ino;
     struct handle h; /* of a WRITE, while h.f is set */
     bool begun, acknowledged, durable;
-    bool contradicted; /* The visitor may have changed its inode, or taken its new name. */
-    bool taken;        /* The visitor has made a symbolic link under the new name, and synced it. */
+    struct attempt attempt; /* of any other change */
+    bool taken; /* The visitor has made a symbolic link under the new name, and synced it. */
 };
 
 struct round {
@@ -79,23 +79,9 @@ static bool adds_name(const struct item *it)
     return it->change == RENAME || it->change == MOVE || it->change == CREATE;
 }
 
-/* Whether the operation may be lost although the owner survives. A lost name takes later deletions with it, also in other workloads. */
-static bool may_lose(const struct round *r, const struct item *it)
-{
-    bool contradicted = it->contradicted || outage_of_another(r->owner, r->begun, UINT64_MAX);
-
-    for (const struct item *other = r->items; other < r->items + ITEMS && it->change == UNLINK; other++)
-        contradicted = contradicted || (adds_name(other) && other->contradicted) || r->owner->c->opt.work != WORK_OUTAGES;
-    return (causes(r) & OUTAGE_NO_RESEND) || ((causes(r) & OUTAGE_REVOKED) && contradicted);
-}
-
 static bool dir_may_lose(const struct round *r, unsigned dir)
 {
-    bool any = causes(r) & OUTAGE_NO_RESEND;
-
-    for (const struct item *it = r->items; it < r->items + ITEMS; it++)
-        any = any || ((it->dir == dir || it->new_dir == dir) && it->begun && may_lose(r, it));
-    return any;
+    return (causes(r) & OUTAGE_NO_RESEND) || operation_was_lost(r->owner, r->dirs[dir], 0, r->begun, UINT64_MAX);
 }
 
 /* ---- looking at a file ---- */
@@ -164,7 +150,6 @@ static void contradict(struct actor *a, const struct round *r, struct item *it)
     const uint64_t sync_errors = a->cl->sync_errors;
     int status;
 
-    it->contradicted = it->change == CHMOD || adds_name(it);
     if (it->change == CHMOD)
         status = a_utimes(a, it->ino, NS_PER_S);
     else
@@ -285,6 +270,7 @@ static void change(struct actor *a, struct round *r, struct item *it)
         it->acknowledged = dir_call_succeeded(a, r, it->dir, it->dir, write_buffered(a, it));
         return;
     }
+    it->attempt = attempt_begin(a);
     if (it->change == CHMOD)
         status = a_chmod(a, it->ino, MODE_NEW);
     else if (it->change == UNLINK)
@@ -293,6 +279,7 @@ static void change(struct actor *a, struct round *r, struct item *it)
         status = a_make(a, dir, it->new_name, S_IFREG | MODE_OLD, true);
     else
         status = a_rename(a, dir, it->name, r->dirs[it->new_dir], it->new_name, 0);
+    attempt_acknowledged(a, &it->attempt);
     it->acknowledged = dir_call_succeeded(a, r, it->dir, it->new_dir, status);
 }
 
@@ -329,7 +316,7 @@ static void judge(struct actor *a, struct round *r, struct item *it)
     const bool taken = it->taken;
 
     if (is_missing(a, r, it) && survives(r)) {
-        if (it->change == WRITE ? !(causes(r) & OUTAGE_DISCARDS) : !may_lose(r, it))
+        if (it->change == WRITE ? !(causes(r) & OUTAGE_DISCARDS) : !attempt_may_be_lost(&it->attempt))
             item_fails(a, r, it, "was lost, although nobody has contradicted it");
         r->lost = r->lost || it->change != WRITE;
         if (it->change != WRITE && !r->told[it->dir])

@@ -127,11 +127,6 @@ static void name_changed(const struct actor *a, struct quota_file *f, struct att
     attempt_acknowledged(a, &f->named);
 }
 
-static bool may_be_lost(const struct attempt *t)
-{
-    return attempt_may_be_lost(t, outage_of_another(t->cl, t->begun, attempt_exposure(t).ended));
-}
-
 /* A call has failed. The changes that were acknowledged before it in this turn must be there, unless the protocol allows their loss. */
 static void check_survival(struct actor *a, const struct quota_work *q, const struct quota_file *f)
 {
@@ -144,7 +139,7 @@ static void check_survival(struct actor *a, const struct quota_work *q, const st
     r = a_lookup(a, q->dir, f->name);
     if (r != 0 && r != -TC_E_NOENT && outcome_unknown(a, r, "quota"))
         return;
-    if (r != (f->ino ? 0 : -TC_E_NOENT) && !(f->named.cl && may_be_lost(&f->named)))
+    if (r != (f->ino ? 0 : -TC_E_NOENT) && !(f->named.cl && attempt_may_be_lost(&f->named)))
         cluster_fail(a->c, "quota: client %u has lost the %s of %s, which nobody has contradicted: %s", a->cl->index,
                      f->ino ? "creation" : "deletion", f->name, tc_error_name(r));
     if (r != 0 || !f->sized.cl)
@@ -170,7 +165,7 @@ static int file_turn(struct actor *a, struct quota_work *q, struct quota_file *f
             name_changed(a, f, attempt);
             r = a_fsync_dir(a, q->dir);
         }
-        q->removed += r == 0 && (a->cl->sync_errors == sync_errors || !may_be_lost(&f->named)) ? f->size : 0;
+        q->removed += r == 0 && (a->cl->sync_errors == sync_errors || !attempt_may_be_lost(&f->named)) ? f->size : 0;
         f->ino = f->size = 0;
         return r;
     }

@@ -2,7 +2,7 @@
 /*
  * The simulator's workload for prefetching (PROTOCOL 3.13). Actors read through a tree of small files, and may pause or stop anywhere,
  * while others overwrite or replace single files. Each file holds a version number, and a reader must see at least the version that was
- * synced before its lookup began.
+ * synced before its lookup began. A change whose fsync fails counts too, unless the protocol allows its loss.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -25,13 +25,15 @@ static const char *const names[SCAN_FILES] = {"a", "b", "c", "d", "e", "f"};
 
 static int file_write(struct actor *a, uint64_t ino, uint64_t version)
 {
+    struct attempt write = attempt_begin(a);
     struct handle h;
     int r = handle_open(a, &h, ino, TC_OPEN_WRITE);
 
     if (r)
         return r;
     r = a_write(a, h.f, &version, sizeof version, 0, false);
-    r = r ? r : a_fsync(a, h.f);
+    attempt_acknowledged(a, &write);
+    r = r ? r : settle_write(a, &write, a_fsync(a, h.f));
     handle_close(a, &h);
     return r;
 }
@@ -41,6 +43,15 @@ static int file_create(struct actor *a, uint64_t dir, const char *name, uint64_t
     int r = a_make(a, dir, name, S_IFREG | 0644, true);
 
     return r ? r : file_write(a, a->ino, version);
+}
+
+static int file_replace(struct actor *a, uint64_t dir, const char *temporary, const char *name)
+{
+    struct attempt replace = attempt_begin(a);
+    const int r = a_rename(a, dir, temporary, dir, name, 0);
+
+    attempt_acknowledged(a, &replace);
+    return r ? r : settle_names(a, &replace, dir, a_fsync_dir(a, dir));
 }
 
 struct scans *scans_setup(struct actor *a, uint64_t root)
@@ -78,8 +89,7 @@ static int file_change(struct actor *a, struct scans *s, unsigned d, unsigned k)
     } else {
         snprintf(temporary, sizeof temporary, "%s.new", names[k]);
         r = file_create(a, dir, temporary, f->begun);
-        r = r ? r : a_rename(a, dir, temporary, dir, names[k], 0);
-        r = r ? r : a_fsync_dir(a, dir);
+        r = r ? r : file_replace(a, dir, temporary, names[k]);
     }
     f->synced += r == 0;
     return r;

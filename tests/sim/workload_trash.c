@@ -7,7 +7,8 @@
  *                                                   └──purged, or not retained──► NONE
  *
  * An operation with an unknown outcome may be half done, or may take effect later. The tree then becomes UNSURE and is left alone until the
- * end of the run, when each of its missing entries must be restorable.
+ * end of the run, when each of its missing entries must be restorable. A failed fsync leaves the outcome unknown only
+ * if the protocol has allowed a loss in that tree.
  */
 #include <stdio.h>
 #include <string.h>
@@ -46,40 +47,51 @@ static const char *file_name(unsigned i, char out[16])
 
 static int file_make(struct actor *a, uint64_t dir, unsigned i)
 {
+    struct attempt write = attempt_begin(a);
     uint8_t data[FILE_BYTES];
-    struct tc_file *f;
+    struct handle h;
     char name[16];
     int r;
 
     memset(data, (int)('a' + i % 26), sizeof data);
     r = a_make(a, dir, file_name(i, name), S_IFREG | 0644, true);
     if (r == 0)
-        r = a_open(a, a->ino, TC_OPEN_WRITE, &f);
+        r = handle_open(a, &h, a->ino, TC_OPEN_WRITE);
     if (r != 0)
         return r;
-    r = a_write(a, f, data, sizeof data, 0, false);
-    if (r == 0)
-        r = a_fsync(a, f);
-    if (r != ACTOR_KILLED)
-        a_release(a, f, a->cl->kills);
+    r = a_write(a, h.f, data, sizeof data, 0, false);
+    attempt_acknowledged(a, &write);
+    r = r ? r : settle_write(a, &write, a_fsync(a, h.f));
+    handle_close(a, &h);
     return r;
+}
+
+/* Syncs all operations on the directory @dir, and in it, since @changes began. */
+static int tree_sync(struct actor *a, struct attempt changes, uint64_t parent, uint64_t dir)
+{
+    attempt_acknowledged(a, &changes);
+    changes.ino = dir;
+    changes.name = 0;
+    return settle_names(a, &changes, parent, a_sync(a));
 }
 
 int tree_make(struct actor *a, uint64_t parent, const char *name, unsigned files)
 {
+    const struct attempt changes = attempt_begin(a);
     int r = a_make(a, parent, name, S_IFDIR | 0755, true);
     uint64_t dir = a->ino;
 
     for (unsigned i = 0; i < files && r == 0; i++)
         r = file_make(a, dir, i);
     if (r == 0)
-        r = a_sync(a);
+        r = tree_sync(a, changes, parent, dir);
     a->ino = dir;
     return r;
 }
 
 int tree_remove(struct actor *a, uint64_t parent, const char *name, uint64_t dir, unsigned files)
 {
+    const struct attempt changes = attempt_begin(a);
     char file[16];
     int r = 0;
 
@@ -87,7 +99,7 @@ int tree_remove(struct actor *a, uint64_t parent, const char *name, uint64_t dir
         r = a_unlink(a, dir, file_name(i, file), false);
     if (r == 0)
         r = a_unlink(a, parent, name, true);
-    return r ? r : a_sync(a);
+    return r ? r : tree_sync(a, changes, parent, dir);
 }
 
 static int file_check(struct actor *a, uint64_t dir, unsigned i)

@@ -51,16 +51,12 @@ static bool continues(const struct actor *a, const struct walk *w)
     return a->cl->kills == w->kills && a->cl->life == w->life && a->cl->ready && !a->c->failed;
 }
 
-/* Only the top has its name in a directory that others change. If they replace the mark there, its loss can take the rest with it. */
+/* A change is only late while its client has an outage. */
 static bool may_be_missing(const struct walk *w, const struct attempt *change, uint64_t since)
 {
     const struct exposure x = attempt_exposure(change);
-    const struct entry *top = &w->entries[0];
-    const bool needs_root = top->durable < top->acknowledged && top->change.begun <= change->begun;
 
-    if (w->owner->c->opt.behind && (x.causes & OUTAGE_REVOKED) && x.ended >= since)
-        return true;
-    return attempt_may_be_lost(change, needs_root && outage_of_another(w->owner, top->change.begun, x.ended));
+    return (w->owner->c->opt.behind && (x.causes & ~(unsigned)OUTAGE_FULL) && x.ended >= since) || attempt_may_be_lost(change);
 }
 
 /* The caller is another client than the owner, or the owner has synced, so whatever it sees is durable. */

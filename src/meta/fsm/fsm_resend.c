@@ -53,6 +53,16 @@ void revoked_mark(struct fsm *f, struct inode *in, const struct session *s, uint
     in->revoked_grant = f->change_base + gcount;
 }
 
+uint64_t fsm_revoked_session(struct fsm *f, uint64_t ino)
+{
+    const struct inode *in;
+
+    inode_cache_trim(f);
+    in = fsm_inode_get(f, ino);
+    f->io_error = 0;
+    return in ? in->revoked_session : 0;
+}
+
 /* ---- the changes of other clients ---- */
 
 static uint32_t hash_of_ino(uint64_t ino)

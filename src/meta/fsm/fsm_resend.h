@@ -20,6 +20,9 @@ enum batch_flags {
 /* For the leader: returns the number of inodes whose leases must be recalled before @req is proposed, and stores them in @ret. */
 unsigned fsm_resend_recalls(struct fsm *f, const struct stream_req *req, uint64_t ret[RESEND_INOS]);
 
+/* For the simulator: returns the session whose revocation has marked @ino, or 0. */
+uint64_t fsm_revoked_session(struct fsm *f, uint64_t ino);
+
 /* ---- for the state machine ---- */
 
 struct inode;
