@@ -50,6 +50,8 @@ static void servers_take(struct client *cl, enum outage_cause cause)
     outage_begin(cl, cause, 0);
     if (cause == OUTAGE_REVOKED && watch.level < LEVEL_POSIX)
         outage_begin(cl, OUTAGE_OLD_LEVEL, 0);
+    if (watch.level < LEVEL_SLEEP)
+        outage_begin(cl, OUTAGE_NO_RETAIN, 0);
     if (!cl->doomed && sim_now(cl->c->s) > watch.faults_end + LATE_NS)
         cluster_fail(cl->c, "client %u loses a lease or its session long after the faults", cl->index);
 }

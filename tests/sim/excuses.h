@@ -21,8 +21,9 @@ enum outage_cause {
     OUTAGE_EVICTED = 4, /* PROTOCOL 2.11 */
     OUTAGE_FULL = 8,    /* Storage nodes may refuse buffered writes. */
     OUTAGE_OLD_LEVEL = 16, /* A revocation in a new cluster whose feature level does not allow resending yet (PROTOCOL 11.9). */
+    OUTAGE_NO_RETAIN = 32, /* A lease has ended while that level does not allow retained data to be written either (PROTOCOL 3.8). */
     OUTAGE_NO_RESEND = OUTAGE_EXPIRED | OUTAGE_OLD_LEVEL, /* All unsent metadata operations may be lost. */
-    OUTAGE_DISCARDS = OUTAGE_EVICTED | OUTAGE_FULL, /* Data may be lost although no other client has written. */
+    OUTAGE_DISCARDS = OUTAGE_EVICTED | OUTAGE_FULL | OUTAGE_NO_RETAIN, /* Data may be lost although no other client has written. */
 };
 
 /* Begins an outage of @cl, or adds a cause to the present one. It lasts for at least @ns. */
