@@ -163,7 +163,8 @@ def cached_pages(mapping):
 
 @suite.case
 def pages_in_outage(c, a, b):
-    """No page outlives its lease. A truncation fails only if it blocks the invalidation of dirty pages."""
+    """No page outlives its lease. A truncation fails only if it blocks the invalidation of dirty pages. On older kernels it may not,
+    because their writeback copies a page and cleans it at once."""
     def write_on():
         while not done.wait(0.05):
             os.pwrite(fds['written'], b'o', 0)
@@ -187,13 +188,13 @@ def pages_in_outage(c, a, b):
                     wait_until('the invalidation of "%s"' % name, lambda: cached_pages(maps[name]) <= (name == 'written'), 20)
             finally:
                 done.set()
-            errors = calls['unsent'].result(60), calls['sent'].result(60)
             later = pool.submit(os.pwrite, fds['sent'], b'w', 2 * PAGE)
-        assert errors[0] == errno.EINTR and errors[1] in (errno.ETIMEDOUT, errno.EINTR), errors  # Promise: truncate-interrupted
+        errors = calls['unsent'].result(60), calls['sent'].result(60)
+        assert errors[0] in (0, errno.EINTR) and errors[1] in (0, errno.ETIMEDOUT, errno.EINTR), errors  # Promise: truncate-interrupted
         assert [call.result(60) for call in (calls['clean'], calls['repeated'], later, writer)] == [0, None, 1, None]
         page = 'm' + 'o' * (PAGE - 1)
-        expected = {'unsent': page * 64, 'repeated': page, 'clean': 'o' * PAGE,
-                    'sent': page + '\0' * PAGE + 'w' if errors[1] == errno.ETIMEDOUT else page * 2 + 'w' + (page * 62)[1:]}
+        expected = {'unsent': page * 64 if errors[0] else page, 'repeated': page, 'clean': 'o' * PAGE,
+                    'sent': page + '\0' * PAGE + 'w' if errors[1] != errno.EINTR else page * 2 + 'w' + (page * 62)[1:]}
         for name, content in expected.items():
             assert os.pread(fds[name], 2 * size, 0).decode() == content and os.fstat(fds[name]).st_size == len(content), name
             assert read('%s/%s' % (b, name)) == content, name
@@ -249,15 +250,16 @@ def pages_in_takeover(c, a, b):
             take_over(c.mounts[0])
             for name in names:  # Promise: strict-pages
                 wait_until('the invalidation of "%s"' % name, lambda: cached_pages(maps[name]) == 0, 20)
-            error = truncation.result(60)
             calls = [pool.submit(os.fsync, fds['stored']), pool.submit(os.pread, fds['stored'], 2, PAGE),
                      pool.submit(os.pwrite, fds['stored'], b'w', 1), pool.submit(os.pwrite, fds['sent'], b'w', 2 * PAGE)]
             take_over(c.mounts[0])
             assert are_blocked(*calls)
-        assert error in (errno.ETIMEDOUT, errno.EINTR), error  # Promise: truncate-interrupted
+        error = truncation.result(60)
+        assert error in (0, errno.ETIMEDOUT, errno.EINTR), error  # Promise: truncate-interrupted
         assert [call.result(60) for call in (reader, *calls)] == [b'o', None, b'mo', 1, 1]
         intact, truncated = page * 2 + 'w' + (page * 62)[1:], page + '\0' * PAGE + 'w'
-        expected = {'stored': ['mw' + (page * 64)[2:]], 'sent': [intact, truncated] if error == errno.ETIMEDOUT else [intact]}
+        expected = {'stored': ['mw' + (page * 64)[2:]],
+                    'sent': {0: [truncated], errno.EINTR: [intact]}.get(error, [intact, truncated])}
         for name, allowed in expected.items():
             content = os.pread(fds[name], 2 * size, 0).decode()
             assert content in allowed and os.fstat(fds[name]).st_size == len(content) and read('%s/%s' % (b, name)) == content, name
