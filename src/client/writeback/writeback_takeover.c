@@ -268,6 +268,16 @@ static void make_restore(struct tc_client *c, const struct writeback_record *r)
     }
 }
 
+/* The previous mode and owner are unknown, so any change of them may be a restriction. */
+static void setattr_restore(struct tc_client *c, const struct writeback_record *r)
+{
+    struct setattr_req set;
+
+    if (wire_decode(slice_of(r->body, (size_t)r->len), &setattr_req_schema, &c->link.arena, &set) < 0 ||
+        set.mask & (SET_MODE | SET_UID | SET_GID))
+        restriction_logged(c, inode_get(c, r->touched[0]), r->number);
+}
+
 static void record_restore(struct tc_client *c, const struct writeback_record *r)
 {
     for (unsigned k = 0; k < WRITEBACK_TOUCHED && r->touched[k]; k++)
@@ -275,8 +285,8 @@ static void record_restore(struct tc_client *c, const struct writeback_record *r
     c->link.last_time = MAX(c->link.last_time, r->time);
     if (r->type == MSG_MAKE) {
         make_restore(c, r);
-    } else if (r->type == MSG_SETATTR) { /* The previous mode and owner are unknown. */
-        restriction_logged(c, inode_get(c, r->touched[0]), r->number);
+    } else if (r->type == MSG_SETATTR) {
+        setattr_restore(c, r);
     } else if (r->type == STREAM_OP_END) {
         struct inode *d = inode_get(c, r->ino);
 
