@@ -472,7 +472,7 @@ static void grow_after_deletion(struct actor *a)
 
     ck_assert_int_eq(a_make(a, p->dir, "growing", S_IFREG | 0644, true), 0);
     ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_WRITE, &file), 0);
-    ck_assert_int_eq(a_write(a, file, "x", 1, p->limit - (3 * p->size), false), 0);
+    ck_assert_int_eq(a_write(a, file, "x", 1, p->limit - (16 << 20) - 1, false), 0);
     ck_assert_int_eq(a_fsync(a, file), 0);
     actor_sleep(a, 100 * NS_PER_MS);
     ck_assert_int_eq(a_open(a, p->s.ino, TC_OPEN_READ, &other), 0);

@@ -395,7 +395,7 @@ static bool may_launch(struct tc_client *c, struct inode *i)
         if (x->rec->size > x->rec->reach || c->link.level < LEVEL_QUOTA)
             x->reach_want = MAX(UINT64_C(64) << 20, x->rec->size * 2); /* ahead of need */
         else if (x->rec->reach >= UINT64_C(64) << 20 && !x->refusals && !x->want) /* a smaller one is a quota's: its writer asks */
-            x->want = x->rec->size + (16u << 20);
+            x->want = x->rec->size + (16u << 20) + 7; /* A write that ends just there would count as its retry (PROTOCOL 15.3). */
         if (x->reach_want || x->want)
             lease_commit(c, i);
     }
