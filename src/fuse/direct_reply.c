@@ -123,20 +123,14 @@ static bool may_be_submitting(const struct direct_reply *r, const struct system_
     return proc_state(r->tid) == 'D';
 }
 
-/* The read may well be into ordinary memory, so it is refused only if it has overlapped the removal of pages that a process maps. */
-static bool unknown_buffer_is_lost(const struct direct_reply *r, const struct pending_request *t, uint64_t ino)
-{
-    return pinned_overlaps_removal(r->m, t, ino) && (!r->mappings.hidden || pinned_is_written_back(r->m, ino));
-}
-
 /* Some mapping of the caller has been invalidated. Returns false if it is too early to decide. */
 static bool judge_caller(struct direct_reply *r, const struct pending_request *t)
 {
     struct system_call call = system_call_of(r->tid);
     const struct tc_file *f = tc_file_of(r->m->client, request_read_in(t->q).fh);
     bool synchronous = is_synchronous(r, t, &call), submitting = may_be_submitting(r, &call);
-    bool continues = synchronous && !r->mappings.has_ring && !r->mappings.hidden && f && !file_direct(f);
-    bool known = synchronous && call.buffer_len > 0 && !r->mappings.hidden;
+    bool continues = synchronous && !r->mappings.has_ring && f && !file_direct(f);
+    bool known = synchronous && call.buffer_len > 0;
     struct range buffer = known ? (struct range){call.buffer, call.buffer + call.buffer_len} : (struct range){0, UINT64_MAX};
 
     /* The thread's other asynchronous READs must arrive before it counts as checked. */
@@ -148,7 +142,8 @@ static bool judge_caller(struct direct_reply *r, const struct pending_request *t
     for (const struct shared_mapping *map = r->mappings.all; map < r->mappings.all + r->mappings.n; map++) {
         if (map->end <= buffer.start || map->start >= buffer.end)
             continue;
-        if (known || continues ? !pinned_may_be_lost(r->m, t, map->ino) : !unknown_buffer_is_lost(r, t, map->ino))
+        /* An unknown buffer is nearly always ordinary memory, so only a read that has really overlapped the removal fails. */
+        if (known || continues ? !pinned_may_be_lost(r->m, t, map->ino) : !pinned_overlaps_removal(r->m, t, map->ino))
             continue;
         refuse(r, continues ? 0 : EINTR);
         if (!continues)
@@ -166,10 +161,8 @@ static void decide(struct env_timer *timer)
 
     if (!t) /* The mount has been stopped. */
         return;
-    if (r->mappings.hidden)
-        pinned_assume_mappings(r->m, t, &r->mappings);
     if (!any_is_lost(r, t)) {
-        pinned_thread_checked(r->m, r->tid, r->mappings.n > 0 || r->mappings.hidden);
+        pinned_thread_checked(r->m, r->tid, r->mappings.n > 0);
     } else if (!judge_caller(r, t)) {
         env_timer_set(r->m->env, timer, env_now(r->m->env) + r->waits * ASK_LATER_NS);
         return;
@@ -185,7 +178,7 @@ static void inspect_run(struct env_job *j)
     if (!notify_gate_enter())
         return;
     r->mappings = shared_mappings_of(r->tid, r->m->dev);
-    if (r->mappings.n == 0 && r->process && proc_process(r->tid) < 0) /* The thread has exited. */
+    if (r->mappings.n == 0 && r->process > 0 && proc_process(r->tid) < 0) /* The thread has exited. */
         r->mappings = shared_mappings_of(r->process, r->m->dev);
     notify_gate_leave();
 }
@@ -207,7 +200,7 @@ bool direct_reply_start(struct tc_mount *m, const struct pending_request *t, con
     if (!inspects && !tc_may_have_mappings(m->client))
         return false;
     r = tc_malloc(sizeof(*r) + out->len);
-    *r = (struct direct_reply){.m = m, .unique = t->unique, .tid = t->tid, .process = t->restored ? -1 : t->process, .timer.fn = decide};
+    *r = (struct direct_reply){.m = m, .unique = t->unique, .tid = t->tid, .process = t->process, .timer.fn = decide};
     r->len = iov_gather(r->bytes, out->len, iov, count);
     if (inspects) {
         r->job = (struct env_job){.run = inspect_run, .done = inspect_done};

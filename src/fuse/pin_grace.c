@@ -14,9 +14,8 @@
 #include "fuse/running_threads.h"
 
 #define READERS_MAX 64u
-#define READER_NS (10 * NS_PER_S)   /* A thread counts as a direct reader for this long after its last sign. */
-#define UNSEEN_NS (2 * NS_PER_MS)   /* is all the time that readers get whom /proc does not show */
-#define ROUND_NS (150 * NS_PER_MS)  /* An invalidation waits no longer, because /proc may be waiting for the recall. */
+#define READER_NS (10 * NS_PER_S)  /* A thread counts as a direct reader for this long after its last sign. */
+#define ROUND_NS (150 * NS_PER_MS) /* An invalidation waits no longer, because /proc may be waiting for the recall. */
 #define DRAIN_LOOK_NS (NS_PER_MS / 10)
 #define BUSY_LOOK_NS (10 * NS_PER_MS)
 #define BUSY_LOOKS_MAX 100u /* A file that is never idle has by then served more faults than one READ needs. */
@@ -30,7 +29,6 @@ struct pin_graces {
     struct tc_mount *m;
     struct direct_reader readers[READERS_MAX]; /* One thread stands for its whole process. */
     uint64_t transfers;                        /* counts READs and WRITEs */
-    uint64_t ended_at;                         /* of the last period */
     struct pin_grace *waiting, *in_round, *busy;
     struct env_timer busy_timer;
 
@@ -38,7 +36,7 @@ struct pin_graces {
     struct env_job job;
     int tids[READERS_MAX];
     size_t n_tids;
-    enum threads_result threads;
+    bool threads_passed;
     struct env_timer drain_timer;
 };
 
@@ -67,7 +65,7 @@ static void move(struct pin_grace *g, struct pin_grace **list)
 static void end(struct pin_graces *s, struct pin_grace *g)
 {
     move(g, NULL);
-    s->ended_at = g->ended_at = env_now(s->m->env);
+    g->ended_at = env_now(s->m->env);
 }
 
 static void postpone(struct pin_graces *s, struct pin_grace *g)
@@ -130,15 +128,14 @@ static void round_drain(struct env_timer *timer)
 {
     struct pin_graces *s = container_of(timer, struct pin_graces, drain_timer);
     uint64_t now = env_now(s->m->env);
-    bool early = s->threads == THREADS_UNSEEN && now < s->round_began + UNSEEN_NS;
 
     /* The device is a queue, so on a mount that is never idle, the earlier requests have been read by the end of the round. */
-    if (early || (now < s->round_began + ROUND_NS && requests_unread(s->m))) {
+    if (now < s->round_began + ROUND_NS && requests_unread(s->m)) {
         env_timer_set(s->m->env, timer, now + DRAIN_LOOK_NS);
         return;
     }
     while (s->in_round) {
-        if (s->threads == THREADS_WAITING || s->in_round->seen != s->in_round->page_requests || lacks_slots(s->m))
+        if (!s->threads_passed || s->in_round->seen != s->in_round->page_requests || lacks_slots(s->m))
             postpone(s, s->in_round);
         else
             end(s, s->in_round);
@@ -153,7 +150,7 @@ static void round_run(struct env_job *j)
 
     if (!notify_gate_enter())
         return;
-    s->threads = running_threads_await(s->tids, s->n_tids, s->m->dev);
+    s->threads_passed = running_threads_await(s->tids, s->n_tids, s->m->dev);
     notify_gate_leave();
 }
 
@@ -174,7 +171,7 @@ static void round_start(struct pin_graces *s)
         if (s->round_began < r->until)
             s->tids[s->n_tids++] = r->tid;
     }
-    s->threads = THREADS_PASSED;
+    s->threads_passed = true;
     s->job = (struct env_job){.run = round_run, .done = round_done};
     s->drain_timer.fn = round_drain;
     if (s->n_tids > 0)
@@ -199,13 +196,14 @@ void pin_grace_cancel(struct pin_grace *g)
     move(g, NULL);
 }
 
-bool pin_grace_covers(const struct tc_mount *m, const struct pin_grace *g, uint64_t time)
+bool pin_grace_covers(const struct pin_grace *g, uint64_t time)
 {
-    const struct pin_graces *s = m->graces;
+    return g->list || time <= g->ended_at;
+}
 
-    if (g)
-        return g->list || time <= g->ended_at;
-    return s && (s->waiting || s->in_round || s->busy || time <= s->ended_at);
+bool pin_graces_running(const struct tc_mount *m)
+{
+    return m->graces && (m->graces->waiting || m->graces->in_round || m->graces->busy);
 }
 
 bool pin_grace_ends_soon(const struct tc_mount *m, const struct pin_grace *g)
@@ -231,7 +229,7 @@ void pin_grace_request_arrived(struct tc_mount *m, const struct pending_request 
 
     if (m->graces && (t->q->opcode == FUSE_READ || t->q->opcode == FUSE_WRITE))
         m->graces->transfers++;
-    if (request_is_direct_read(t->q) || opens_directly(t->q))
+    if (id > 0 && (request_is_direct_read(t->q) || opens_directly(t->q)))
         state_of(m)->readers[(unsigned)id % READERS_MAX] = (struct direct_reader){id, env_now(m->env) + READER_NS};
 }
 

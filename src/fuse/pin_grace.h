@@ -24,8 +24,9 @@ struct pin_grace {
 void pin_grace_begin(struct tc_mount *m, struct pin_grace *g);
 /* Call this before @g is freed. */
 void pin_grace_cancel(struct pin_grace *g);
-/* Whether a READ that arrived at @time may have pinned its pages before the last removal. With a NULL @g, this covers all files. */
-bool pin_grace_covers(const struct tc_mount *m, const struct pin_grace *g, uint64_t time);
+/* Whether a READ that arrived at @time may have pinned its pages before the last removal. */
+bool pin_grace_covers(const struct pin_grace *g, uint64_t time);
+bool pin_graces_running(const struct tc_mount *m); /* Whether any file is in its period. */
 /* Whether the period is about to end. Its invalidation waits for that, so that a read which follows the invalidation is not covered. */
 bool pin_grace_ends_soon(const struct tc_mount *m, const struct pin_grace *g);
 

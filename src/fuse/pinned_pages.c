@@ -176,7 +176,7 @@ static void direct_read_arrived(struct tc_mount *m, struct pending_request *t)
     struct pinned_reader *r;
 
     t->arrived_at = env_now(m->env);
-    if (t->tid <= 0 || !m->client || !(tc_may_have_mappings(m->client) || pin_grace_covers(m, NULL, t->arrived_at)))
+    if (t->tid <= 0 || !m->client || !(tc_may_have_mappings(m->client) || pin_graces_running(m)))
         return;
     r = reader_get(m, t->tid);
     r->process = r->process > 0 ? r->process : proc_process(t->tid);
@@ -223,12 +223,12 @@ bool pinned_needs_inspection(const struct tc_mount *m, const struct pending_requ
 {
     const struct pinned_reader *r;
 
+    if (t->tid <= 0)
+        return false;
     if (t->restored)
         return true;
     if (!m->pinned || (m->pinned->removals == 0 && m->pinned->serial == t->pinned_since))
         return false;
-    if (t->tid <= 0)
-        return m->pinned->removals > 0 || pin_grace_covers(m, NULL, t->arrived_at);
     r = reader_of(m, t->tid);
     return r->tid != t->tid || env_now(m->env) >= r->unmapped_until;
 }
@@ -244,7 +244,7 @@ bool pinned_overlaps_removal(const struct tc_mount *m, const struct pending_requ
 {
     const struct pinned_file *f = file_find(m, ino);
 
-    return t->restored || (pinned_may_be_lost(m, t, ino) && (f->removals > 0 || pin_grace_covers(m, &f->grace, t->arrived_at)));
+    return t->restored || (pinned_may_be_lost(m, t, ino) && (f->removals > 0 || pin_grace_covers(&f->grace, t->arrived_at)));
 }
 
 bool pinned_is_being_removed(const struct tc_mount *m, uint64_t ino)
@@ -252,24 +252,6 @@ bool pinned_is_being_removed(const struct tc_mount *m, uint64_t ino)
     const struct pinned_file *f = file_find(m, ino);
 
     return f && f->removals > 0;
-}
-
-bool pinned_is_written_back(const struct tc_mount *m, uint64_t ino)
-{
-    const struct pinned_file *f = file_find(m, ino);
-
-    return f && f->written_back;
-}
-
-void pinned_assume_mappings(const struct tc_mount *m, const struct pending_request *t, struct shared_mappings *mappings)
-{
-    mappings->n = 0;
-    for (const struct pinned_file *f = m->pinned ? m->pinned->files : NULL; f; f = f->hh.next) {
-        if (f->removals == 0 && !(f->written_back && f->removed && pinned_overlaps_removal(m, t, f->ino)))
-            continue;
-        mappings->all = tc_realloc(mappings->all, (mappings->n + 1) * sizeof(*mappings->all));
-        mappings->all[mappings->n++] = (struct shared_mapping){.end = UINT64_MAX, .ino = f->ino};
-    }
 }
 
 void pinned_expect_retry(struct tc_mount *m, uint64_t ino)

@@ -9,7 +9,6 @@
 #pragma once
 
 #include "fuse/requests.h"
-#include "fuse/shared_mappings.h"
 
 /* ---- invalidations ---- */
 
@@ -42,10 +41,6 @@ bool pinned_may_be_lost(const struct tc_mount *m, const struct pending_request *
 /* The same, but false for a removal whose grace period had ended when @t arrived. */
 bool pinned_overlaps_removal(const struct tc_mount *m, const struct pending_request *t, uint64_t ino);
 bool pinned_is_being_removed(const struct tc_mount *m, uint64_t ino);
-/* Whether this daemon has received dirty pages of @ino, which proves that some process maps it. */
-bool pinned_is_written_back(const struct tc_mount *m, uint64_t ino);
-/* For a caller that cannot be inspected, this lists every file that is being invalidated, or may have lost pages that @t has pinned. */
-void pinned_assume_mappings(const struct tc_mount *m, const struct pending_request *t, struct shared_mappings *mappings);
 /* The invalidations that have ended so far do not concern the thread's future READs. */
 void pinned_thread_checked(struct tc_mount *m, int tid, bool has_mappings);
 /* A reader has to repeat its call, so the next invalidations of @ino leave it time for that. */

@@ -34,8 +34,7 @@ static bool contains(const struct threads *list, int tid)
     return false;
 }
 
-/* Returns false if the process cannot be inspected. */
-static bool add_process(struct threads *list, int tid, const char *dev)
+static void add_process(struct threads *list, int tid, const char *dev)
 {
     struct shared_mappings mappings = shared_mappings_of(tid, dev);
     int *tids = NULL;
@@ -47,7 +46,6 @@ static bool add_process(struct threads *list, int tid, const char *dev)
         list->all[list->n++] = (struct thread){.tid = tids[n]};
     free(tids);
     free(mappings.all);
-    return !mappings.hidden;
 }
 
 static bool has_passed(struct thread *t)
@@ -72,20 +70,17 @@ static bool all_passed(struct threads *list)
     return all;
 }
 
-enum threads_result running_threads_await(const int *tids, size_t n_tids, const char *dev)
+bool running_threads_await(const int *tids, size_t n_tids, const char *dev)
 {
-    enum threads_result result = THREADS_PASSED;
     struct threads list = {0};
+    unsigned looks = 0;
 
     for (size_t n = 0; n < n_tids; n++) {
-        if (!contains(&list, tids[n]) && !add_process(&list, tids[n], dev))
-            result = THREADS_UNSEEN;
+        if (!contains(&list, tids[n]))
+            add_process(&list, tids[n], dev);
     }
-    for (unsigned looks = 1; result != THREADS_WAITING && !all_passed(&list); looks++) {
-        if (looks == LOOKS_MAX)
-            result = THREADS_WAITING;
+    while (!all_passed(&list) && ++looks < LOOKS_MAX)
         (void)usleep(LOOK_EVERY_US);
-    }
     free(list.all);
-    return result;
+    return looks < LOOKS_MAX;
 }

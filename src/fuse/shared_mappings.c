@@ -37,7 +37,7 @@ struct shared_mappings shared_mappings_of(int tid, const char *dev)
     struct shared_mapping mapping;
     char *maps, *rest;
 
-    found.hidden = proc_read(tid, "maps", &maps) == PROC_HIDDEN;
+    (void)proc_read(tid, "maps", &maps);
     found.has_ring = strstr(maps, " /[aio]") || strstr(maps, " anon_inode:[io_uring]");
     for (char *line = strtok_r(maps, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
         if (!parse(line, dev, &mapping))

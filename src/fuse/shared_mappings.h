@@ -15,11 +15,10 @@ struct shared_mappings {
     struct shared_mapping *all; /* The caller frees it. */
     size_t n;
     bool has_ring; /* The process has mapped a ring of AIO or io_uring. */
-    bool hidden;   /* It cannot be inspected, so it may have any mapping. */
 };
 
 /*
- * Returns the mappings that thread @tid has on the device @dev ("MAJOR:MINOR"). This can wait for a page fault of that process, so it must
- * not run on the event loop.
+ * Returns the mappings that thread @tid has on the device @dev ("MAJOR:MINOR"), or none if it cannot be inspected. This can wait for a page
+ * fault of that process, so it must not run on the event loop.
  */
 struct shared_mappings shared_mappings_of(int tid, const char *dev);

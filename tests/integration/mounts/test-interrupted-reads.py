@@ -174,7 +174,7 @@ def in_new_thread(function, *args):
         return pool.submit(function, *args).result()
 
 
-class Transfer(collections.namedtuple('Transfer', 'way source data mapping theirs inspected')):
+class Transfer(collections.namedtuple('Transfer', 'way source data mapping theirs')):
     """A descriptor of a file that is not cached, its data, a mapping of another file, and another client's descriptor of that."""
 
     def write_elsewhere(self):
@@ -189,7 +189,7 @@ class Transfer(collections.namedtuple('Transfer', 'way source data mapping their
 
     def read_into_mapping(self, attempts=100):
         """Only the ways that the kernel cannot continue through its page cache may need to be repeated."""
-        continues = self.inspected and self.way in ('pread', 'preadv') and not has_ring()
+        continues = self.way in ('pread', 'preadv') and not has_ring()
         self.read_again_if_refused(self.mapping, 1 if continues else attempts)
         # This is MS_SYNC. mmap.flush() would block the other threads, including the one that resumes the storage nodes.
         assert libc.msync(ctypes.byref(ctypes.c_char.from_buffer(self.mapping)), ctypes.c_size_t(SIZE), 4) == 0
@@ -197,7 +197,7 @@ class Transfer(collections.namedtuple('Transfer', 'way source data mapping their
 
     def read_into_memory(self, attempts=100):
         """Only a read whose buffer the daemon cannot see may need to be repeated."""
-        unknown = not self.inspected or self.way in ways.ASYNCHRONOUS or (self.way == 'preadv' and has_ring())
+        unknown = self.way in ways.ASYNCHRONOUS or (self.way == 'preadv' and has_ring())
         with mmap.mmap(-1, SIZE) as memory:
             self.read_again_if_refused(memory, attempts if unknown else 1)
 
@@ -224,7 +224,7 @@ def transfer(near, far, way):
     with open(os.open(near.path + name + '-source', flags), 'rb') as source, open(far.path + name, 'w+b') as theirs:
         resize(theirs.fileno(), SIZE, SIZE + 1)
         with open(near.path + name, 'r+b') as mine, mmap.mmap(mine.fileno(), SIZE) as mapping:
-            yield Transfer(way, source.fileno(), data, mapping, theirs.fileno(), near.args[0] != 'unshare')
+            yield Transfer(way, source.fileno(), data, mapping, theirs.fileno())
 
 
 def is_resident(buffer):
@@ -306,6 +306,12 @@ def direct_reads_beside_writer(c, near, far, read_ways):
             reading.result()
 
 
+@suite.case
+def uninspected_reader(c, near, far):
+    """Its mappings are unknown, like those of a loop device's thread, so another file's invalidation must not fail its read."""
+    until_effective(invalidated_during, c, near, far, 'appending', Transfer.read_into_memory, Transfer.write_elsewhere)
+
+
 class Hosts(Cluster):
     def within(self, name):
         return ['unshare', '--pid', '--fork', '--kill-child'] if name == 'uninspected' else []
@@ -319,19 +325,17 @@ def main():
         c.mounts.append(near)
         near.mount()
         fresh = c.mount('fresh')  # After a takeover, a daemon must assume that any mapping has been written back before.
-        others = [c.mount('uninspected')] if os.geteuid() == 0 else []
-        if not others:
-            skip_part('a daemon in another PID namespace requires root', machine=True)
         late_truncations(c, near, far)
         answered_twice(c, near, far)
         takeover_during_direct_read(c, near, far)
         for read_ways in groups_of_ways():
             recall_during_direct_read(c, near, far, read_ways)
-            for mount in (fresh, *others):
-                direct_reads_beside_writer(c, mount, far, read_ways)
-                unrelated_reads(c, mount, far, read_ways)
-        for mount in others:
-            recall_during_direct_read(c, mount, far, ['pread'])
+            direct_reads_beside_writer(c, fresh, far, read_ways)
+            unrelated_reads(c, fresh, far, read_ways)
+        if os.geteuid() == 0:
+            uninspected_reader(c, c.mount('uninspected'), far)
+        else:
+            skip_part('a daemon in another PID namespace requires root', machine=True)
 
 
 if __name__ == '__main__':
