@@ -109,7 +109,7 @@ struct tc_mount {
     struct env_timer trim_timer; /* gives memory back */
     struct env_timer pause_timer; /* no requests are read until then */
     struct pending_request *taken[1024]; /* by number of the kernel's */
-    unsigned n_taken;
+    unsigned n_transfers;                /* READs and WRITEs among them */
     bool kill_sgid;    /* the SETXATTR being handled says so */
     bool direct_reads; /* direct_io does not forbid shared mappings */
     bool init_done;

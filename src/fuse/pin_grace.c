@@ -91,7 +91,7 @@ static bool has_page_requests(const struct tc_mount *m, uint64_t ino)
 
 static bool lacks_slots(const struct tc_mount *m)
 {
-    return m->n_taken >= FUSE_BACKGROUND_MAX;
+    return m->n_transfers >= FUSE_BACKGROUND_MAX;
 }
 
 /* Only looks that find progress count towards the limit, so a period outlasts any outage in which a thread waits. */
@@ -227,7 +227,7 @@ void pin_grace_request_arrived(struct tc_mount *m, const struct pending_request 
 {
     int id = t->process > 0 ? t->process : t->tid;
 
-    if (m->graces && (t->q->opcode == FUSE_READ || t->q->opcode == FUSE_WRITE))
+    if (m->graces && request_is_transfer(t->q))
         m->graces->transfers++;
     if (id > 0 && (request_is_direct_read(t->q) || opens_directly(t->q)))
         state_of(m)->readers[(unsigned)id % READERS_MAX] = (struct direct_reader){id, env_now(m->env) + READER_NS};

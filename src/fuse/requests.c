@@ -53,6 +53,11 @@ struct fuse_write_in request_write_in(const struct request *q)
     return in;
 }
 
+bool request_is_transfer(const struct request *q)
+{
+    return q->opcode == FUSE_READ || q->opcode == FUSE_WRITE;
+}
+
 bool request_is_truncation(const struct request *q)
 {
     struct fuse_setattr_in in = {0};
@@ -121,7 +126,7 @@ static void enter(struct tc_mount *m, struct pending_request *t)
 
     t->chain = *at;
     *at = t;
-    m->n_taken++;
+    m->n_transfers += request_is_transfer(t->q);
 }
 
 /* Copies the request in m->incoming to a record of its own size. A large request keeps the incoming record instead. */
@@ -206,7 +211,7 @@ static void leave(struct tc_mount *m, struct pending_request *t)
     while (*at != t)
         at = &(*at)->chain;
     *at = t->chain;
-    m->n_taken--;
+    m->n_transfers -= request_is_transfer(t->q);
     takeover_mem_clear_kind(t->q, RECORD_ANSWER);
     takeover_mem_clear_kind(t->q, RECORD_REQUEST);
     if (m->client)
@@ -317,6 +322,6 @@ void requests_free(struct tc_mount *m)
             free(t);
         }
     }
-    m->n_taken = 0;
+    m->n_transfers = 0;
     m->incoming = NULL;
 }

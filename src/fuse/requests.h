@@ -56,6 +56,7 @@ void request_put(struct tc_mount *m, struct pending_request *t);
 struct pending_request *request_find(const struct tc_mount *m, uint64_t unique); /* NULL if it has been answered */
 struct fuse_read_in request_read_in(const struct request *q); /* the arguments of a READ; all zero for any other request */
 struct fuse_write_in request_write_in(const struct request *q); /* the same for a WRITE */
+bool request_is_transfer(const struct request *q); /* a READ or a WRITE */
 bool request_is_truncation(const struct request *q);
 uint64_t request_inode(const struct tc_mount *m, const struct request *q);
 bool request_is_direct_read(const struct request *q);
