@@ -39,6 +39,7 @@ struct pinned_pages {
     uint64_t serial;
     unsigned removals; /* in progress, of all files */
     struct pinned_file *files;
+    uint64_t distrust_until; /* Any thread may have gained a mapping, so trust that ends before this time is void. */
     struct pinned_reader readers[READERS_MAX]; /* After a collision, a thread starts again from the serial 0. */
 };
 
@@ -92,6 +93,7 @@ static struct pinned_file *file_get(struct tc_mount *m, uint64_t ino)
     sweep_oldest(m);
     f = tc_calloc(1, sizeof(*f));
     f->ino = f->grace.ino = ino;
+    s->distrust_until = env_now(m->env) + UNMAPPED_NS;
     HASH_ADD(hh, s->files, ino, sizeof(f->ino), f);
     return f;
 }
@@ -102,6 +104,8 @@ void pinned_file_written_back(struct tc_mount *m, uint64_t ino)
 
     if (!f)
         return;
+    if (!f->written_back)
+        m->pinned->distrust_until = env_now(m->env) + UNMAPPED_NS;
     f->written_back = true;
     f->grace.page_requests++;
 }
@@ -194,6 +198,13 @@ static void paged_read_arrived(struct tc_mount *m, const struct pending_request 
         reader_of(m, t->tid)->unmapped_until = 0;
 }
 
+static void open_arrived(struct tc_mount *m, const struct pending_request *t)
+{
+    pinned_thread_checked(m, t->tid, true);
+    if (file_find(m, request_inode(m, t->q)))
+        m->pinned->distrust_until = env_now(m->env) + UNMAPPED_NS;
+}
+
 void pinned_request_arrived(struct tc_mount *m, struct pending_request *t)
 {
     if (request_is_direct_read(t->q))
@@ -201,7 +212,7 @@ void pinned_request_arrived(struct tc_mount *m, struct pending_request *t)
     else if (m->pinned && t->q->opcode == FUSE_READ)
         paged_read_arrived(m, t);
     else if (m->pinned && (t->q->opcode == FUSE_OPEN || t->q->opcode == FUSE_CREATE))
-        pinned_thread_checked(m, t->tid, true);
+        open_arrived(m, t);
     if (m->pinned && reader_of(m, t->tid)->tid == t->tid)
         t->pinned_since = reader_of(m, t->tid)->since;
     pin_grace_request_arrived(m, t);
@@ -230,7 +241,7 @@ bool pinned_needs_inspection(const struct tc_mount *m, const struct pending_requ
     if (!m->pinned || (m->pinned->removals == 0 && m->pinned->serial == t->pinned_since))
         return false;
     r = reader_of(m, t->tid);
-    return r->tid != t->tid || env_now(m->env) >= r->unmapped_until;
+    return r->tid != t->tid || env_now(m->env) >= r->unmapped_until || r->unmapped_until <= m->pinned->distrust_until;
 }
 
 bool pinned_may_be_lost(const struct tc_mount *m, const struct pending_request *t, uint64_t ino)

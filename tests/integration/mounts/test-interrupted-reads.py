@@ -242,10 +242,11 @@ def keeps_sleeping(thread):
     return before and before == switches()
 
 
-def invalidated_during(c, near, far, way, reader, fault):
+def invalidated_during(c, near, far, way, reader, fault, pool=None):
     """The read waits for the storage nodes until @fault has made the daemon drop the mapping's pages. Returns False if they stayed, in
     which case nothing has been tested. That happens if the kernel has written them back, because that data must be stored first."""
-    with transfer(near, far, way) as t, ThreadPoolExecutor(1) as pool:
+    with transfer(near, far, way) as t, ThreadPoolExecutor(1) as new_pool:
+        pool = pool or new_pool
         t.mapping[:] = bytes(SIZE)
         thread, dropped = pool.submit(threading.get_native_id).result(), False
         with storage_stopped(c):
@@ -312,6 +313,18 @@ def uninspected_reader(c, near, far):
     until_effective(invalidated_during, c, near, far, 'appending', Transfer.read_into_memory, Transfer.write_elsewhere)
 
 
+@suite.case
+def mapped_by_another_thread(c, near, far):
+    """The reading thread has just been found to have no mappings."""
+    with ThreadPoolExecutor(1) as pool:
+        with transfer(near, far, 'pread') as earlier:
+            earlier.mapping[0] = 1
+            earlier.mapping.close()
+            earlier.write_elsewhere()
+            pool.submit(earlier.read_into_memory).result()
+        until_effective(invalidated_during, c, near, far, 'pread', Transfer.read_into_mapping, Transfer.write_elsewhere, pool)
+
+
 class Hosts(Cluster):
     def within(self, name):
         return ['unshare', '--pid', '--fork', '--kill-child'] if name == 'uninspected' else []
@@ -328,6 +341,7 @@ def main():
         late_truncations(c, near, far)
         answered_twice(c, near, far)
         takeover_during_direct_read(c, near, far)
+        mapped_by_another_thread(c, fresh, far)
         for read_ways in groups_of_ways():
             recall_during_direct_read(c, near, far, read_ways)
             direct_reads_beside_writer(c, fresh, far, read_ways)
