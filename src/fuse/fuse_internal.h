@@ -115,6 +115,7 @@ struct tc_mount {
     bool init_done;
     bool agreed;    /* a mount that was taken over is as it was */
     bool unmounted; /* by somebody else */
+    bool threads_stuck; /* mount_stop() has given up waiting for a notification */
 
     struct pending_request *early; /* requests that came before the session, in order */
     unsigned n_early;              /* those that have not been acknowledged */

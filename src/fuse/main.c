@@ -622,6 +622,8 @@ static int run(struct daemon *d)
     open_client(d);
     r = os_env_run(d->mount.env);
     mount_stop(&d->mount);
+    if (d->mount.threads_stuck) /* They cannot be joined, and umount -f may be waiting for a page that they hold (FUSE.md 6). */
+        _exit(r);
     tc_client_free(d->mount.client);
     d->mount.env = os_env_free(d->mount.env);
     accounting_close(&d->mount);

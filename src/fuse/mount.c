@@ -563,7 +563,7 @@ void mount_stop(struct tc_mount *m)
     }
     lookup_release(m, NULL);
     presession_refuse(m, EIO);
-    notify_gate_close(fuse_session_fd(m->se));
+    m->threads_stuck = !notify_gate_close(fuse_session_fd(m->se));
     supervisor_leave(m->keeper);
     location_unmount(m);
     views_free(m);

@@ -9,6 +9,7 @@
 #include "fuse/proc.h"
 
 #define POLL_MS 5
+#define ABORTED_POLLS_MAX 400u
 
 static atomic_uint sending;
 static atomic_bool closed;
@@ -40,21 +41,26 @@ ssize_t notify_gate_send(int fd, const struct iovec *iov, int count)
     return n;
 }
 
-void notify_gate_close(int fd)
+bool notify_gate_close(int fd)
 {
     struct fuse_in_header *in = tc_malloc(FUSE_BUF_SIZE);
+    unsigned aborted_polls = 0;
 
     atomic_store(&closed, true);
-    while (atomic_load(&sending) > 0) {
-        if (read(fd, in, FUSE_BUF_SIZE) >= (ssize_t)sizeof(*in)) {
+    while (atomic_load(&sending) > 0 && aborted_polls < ABORTED_POLLS_MAX) {
+        ssize_t n = read(fd, in, FUSE_BUF_SIZE);
+
+        if (n >= (ssize_t)sizeof(*in)) {
             struct fuse_out_header out = {.len = sizeof(out), .error = -ENOTCONN, .unique = in->unique};
 
             (void)!write(fd, &out, sizeof(out)); /* The kernel rejects this if the request needs no reply. */
         } else {
+            aborted_polls += n < 0 && (errno == ENODEV || errno == ECONNABORTED);
             (void)poll(NULL, 0, POLL_MS);
         }
     }
     free(in);
+    return aborted_polls < ABORTED_POLLS_MAX;
 }
 
 bool notify_thread_sleeps(int stat_fd)
