@@ -406,12 +406,12 @@ def overtaken_beside_async_write(c, far):
             append(theirs, 'b')
             with mmap.mmap(source, PAGE, access=mmap.ACCESS_COPY) as data, concurrent.futures.ThreadPoolExecutor() as pool:
                 vectors = vector_of(first, PAGE // 2), vector_of(data, PAGE)
-                with stopped_daemon(slow):
+                # On older kernels, close() waits for the inode's lock, so the reader stays open until the append can continue.
+                with contextlib.ExitStack() as readers, stopped_daemon(slow):
                     storage.signal(signal.SIGSTOP)
                     try:
                         future = start_blocked(pool, lambda fd: ways.async_library().overwrite_and_append(fd, *vectors), fd)
-                        with opened(mine, os.O_RDONLY) as reader:
-                            assert os.fstat(reader).st_size == 2 * PAGE
+                        assert os.fstat(readers.enter_context(opened(mine, os.O_RDONLY))).st_size == 2 * PAGE
                     finally:
                         storage.signal(signal.SIGCONT)
                     wait_until('the asynchronous write', lambda: blocks(theirs) == 'wb', 60)
