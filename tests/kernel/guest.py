@@ -72,7 +72,7 @@ class Guest:
 
     def fail(self, what):
         with open(self.console, errors='replace') as console:
-            raise GuestError('%s; its console ends with:\n%s' % (what, console.read()[-4000:]))
+            raise GuestError('%s; its console ends with:\n%s' % (what, console.read()[-20000:]))
 
     def send(self, command, timeout):
         self.qemu.stdin.write(b'%d %s\n' % (timeout, base64.b64encode(command.encode())))
