@@ -55,8 +55,10 @@ static struct pin_graces *state_of(struct tc_mount *m)
 
 static void move(struct pin_grace *g, struct pin_grace **list)
 {
-    if (g->list)
+    if (g->list) {
+        ASSERT(*g->list && (g != *g->list || g->next || g->prev == g));
         DL_DELETE(*g->list, g);
+    }
     g->list = list;
     if (list)
         DL_APPEND(*list, g);
