@@ -242,7 +242,7 @@ class Mount(Daemon):
     def served_by(self):
         """The daemon: what was started supervises it. 0: there is none at the moment."""
         with open('/proc/%d/task/%d/children' % (self.proc.pid, self.proc.pid)) as f:
-            return int((f.read().split() or [0])[0])
+            return int((f.read().split() or [0])[-1])  # An earlier one can linger while a thread is stuck in the kernel.
 
     def signal(self, sig):
         for pid in filter(None, (self.proc.pid, self.served_by())):
