@@ -660,6 +660,42 @@ START_TEST(secret_is_written_only_in_a_hidden_directory) /* Promise: disconnecte
 }
 END_TEST
 
+static void delete_a(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(a_unlink(a, s->ino, "a", false), 0);
+    s->replaced = true;
+}
+
+static void create_a_twice(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(a_make(a, s->ino, "a", S_IFREG | 0644, true), 0);
+    ck_assert_int_eq(a_make(a, s->ino, "a", S_IFREG | 0644, true), -TC_E_EXIST);
+    while (!s->replaced)
+        actor_sleep(a, 10 * NS_PER_MS);
+    ck_assert_int_eq(a_lookup(a, s->ino, "a"), 0);
+    s->ended = true;
+}
+
+/* The refusal drops the cached entry, which would otherwise have shown that the reply to the deletion is outdated. */
+START_TEST(late_reply_does_not_hide_a_name)
+{
+    struct scene s = {0};
+
+    ck_assert(scene_start(&s, 1, NULL));
+    ck_assert_int_eq(script_run(&s, HOLDER, SETUP "; ls"), 0);
+    s.ended = false;
+    s.holds[0] = (struct hold){MSG_UNLINK, WIRE_REPLY, s.c->clients[HOLDER].node, 500 * NS_PER_MS, 100};
+    actor_new(&s.c->clients[HOLDER], delete_a, &s);
+    scene_run(&s, 50);
+    actor_new(&s.c->clients[HOLDER], create_a_twice, &s);
+    ck_assert(scene_wait(&s, &s.ended, 3000));
+}
+END_TEST
+
 /* One commit verifies all the write leases after the outage, and follows the operation that is lost. */
 START_TEST(loss_leaves_other_leases_alone)
 {
@@ -873,7 +909,8 @@ int main(void)
                                   secret_is_written_only_in_a_hidden_directory, returned_read_lease_is_not_taken_again,
                                   secret_is_written_only_under_its_protection, discarded_write_does_not_show_in_the_size,
                                   sent_deletion_fails_after_another_loss, earlier_commit_does_not_hold_back_the_data,
-                                  resending_clients_do_not_wait_for_each_other, unsent_deletion_fails};
+                                  resending_clients_do_not_wait_for_each_other, unsent_deletion_fails,
+                                  late_reply_does_not_hide_a_name};
 
     return cases_run("resend", tests, ARRAY_SIZE(tests));
 }

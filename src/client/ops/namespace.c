@@ -23,7 +23,7 @@ static uint64_t name_stamp(const struct inode *d)
 static void name_changed(struct tc_client *c, struct inode *d, const char *name, uint64_t ino, uint64_t change,
                          uint64_t stamp)
 {
-    if (name_stamp(d) != stamp) {
+    if (name_stamp(d) != stamp || (change && change < d->min_change)) { /* The reply to a later change may have overtaken this one. */
         dir_drop_pages(d);
         dir_drop_name(c, d, name);
         return;
