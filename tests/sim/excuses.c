@@ -396,6 +396,10 @@ void excuses_call_ended(struct actor *a, int status)
         contest(a, status == ACTOR_KILLED);
     if (status == ACTOR_KILLED)
         return;
+    /* If this truncation has taken effect, its client cannot tell that from another client's write (PROTOCOL 3.8). */
+    if (s->kind == CALL_WRITES && s->checks_directory && (status == -TC_E_FENCED || status == -TC_E_SESSION_EXPIRED) &&
+        (o->causes & OUTAGE_EXPIRED))
+        loses(a->cl, s->inos[0]);
     if (status == 0 && s->kind == CALL_CREATES)
         ledger_of(a->c, a->ino)->altered |= 1U << a->cl->index;
     a->excused = reports_for_directory(a, status);
