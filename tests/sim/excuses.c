@@ -377,6 +377,21 @@ static bool is_excused(const struct actor *a)
            (s->inos[1] && inode_may_report(a, ledger_of(a->c, s->inos[1])));
 }
 
+/* Whether an earlier fsync of the same client is still running, and may have taken the report of a lost operation (PROTOCOL 11.14). */
+static bool follows_failing_sync(const struct actor *a)
+{
+    if (!is_unreported(a, a->cl->losses.operation, &a->cl->losses.synced))
+        return false;
+    for (unsigned i = 0; i < a->c->n_actors; i++) {
+        const struct actor *other = a->c->actors[i];
+
+        if (other != a && other->cl == a->cl && !other->done && other->calling && other->since <= a->since &&
+            (other->subject.kind == CALL_SYNCS || other->subject.kind == CALL_SYNCS_DIR))
+            return true;
+    }
+    return false;
+}
+
 void excuses_call_ended(struct actor *a, int status)
 {
     struct outage *o = &a->cl->outage;
@@ -390,8 +405,10 @@ void excuses_call_ended(struct actor *a, int status)
         return;
     if (s->recorded)
         change_ended(a, status);
-    if (status == 0)
+    if (status == 0) {
+        a->cl->sync_errors += syncs && follows_failing_sync(a);
         record_checkpoint(a);
+    }
     if (s->kind == CALL_WRITES)
         contest(a, status == ACTOR_KILLED);
     if (status == ACTOR_KILLED)
