@@ -79,6 +79,8 @@ def main():
             os.mkdir(x + '/later/sub')
             wait_until('the directory', lambda: os.listdir(y) == ['sub'], 30)
             assert os.stat(y).st_ino == os.stat(x + '/later').st_ino
+            for path in (y, x):  # A daemon that still had something to flush would wait for these servers forever.
+                subprocess.run([program('tercet'), 'umount', path], check=True, timeout=90)
         finally:
             for path in (x, y):
                 if mounted(path):
