@@ -302,6 +302,7 @@ struct inode {
     uint64_t caps_change;   /* security.capability is known not to be there as of this change */
     unsigned readers, writers;            /* running under the lease */
     unsigned mapped;                      /* pages of mappings taken over that wait for X: fsync and reads wait for them */
+    uint32_t mapped_drains;               /* how often that number has fallen to 0; writes wait for the next time */
     uint64_t read_gen;                    /* reads finished: a purge that overlaps one is repeated */
 
     /* names written behind (writeback.h) */

@@ -89,6 +89,21 @@ bool write_kill_priv(struct writer *w)
     return true;
 }
 
+/* Pages that were acknowledged earlier must not overwrite this change. It waits only once, so a busy mapping cannot starve it. */
+static bool mapped_pages_wait(struct writer *w)
+{
+    struct inode *i = w->call.ino;
+
+    if (w->mapped || w->call.entered || i->mapped == 0)
+        return false;
+    if (!w->after_drain)
+        w->after_drain = i->mapped_drains + 1;
+    if (i->mapped_drains >= w->after_drain)
+        return false;
+    call_wait(&w->call, &i->io_wq);
+    return true;
+}
+
 bool write_enter(struct writer *w)
 {
     struct tc_call *call = &w->call;
@@ -99,6 +114,8 @@ bool write_enter(struct writer *w)
         call_finish(call, -TC_E_NOTCONN);
         return true;
     }
+    if (mapped_pages_wait(w))
+        return true;
     if (call->entered && lease_x_held(c, i))
         return false;
     if (call->entered)
@@ -533,8 +550,10 @@ static void mapped_written(void *arg, int status, size_t len TC_UNUSED, uint64_t
         outside_discard(i->c, i, off, UINT64_MAX);
     }
     i->c->mapped--;
-    if (--i->mapped == 0)
+    if (--i->mapped == 0) {
+        i->mapped_drains++;
         waitq_wake(&i->io_wq);
+    }
     inode_unpin(i->c, i);
 }
 

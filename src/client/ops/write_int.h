@@ -11,6 +11,7 @@ struct writer {
     bool kill_priv; /* The setuid and setgid bits must be cleared. */
     bool kill_sgid; /* The setgid bit is cleared even if the group may not execute the file. */
     bool killed;    /* They have been cleared. */
+    uint32_t after_drain; /* It follows earlier mapped pages once inode.mapped_drains has this value; 0 if it has met none. */
     struct caps_check caps;
 };
 
