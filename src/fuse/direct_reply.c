@@ -22,8 +22,9 @@ struct direct_reply {
     struct env_job job;
     struct tc_mount *m;
     uint64_t unique;
-    int tid, process;
+    int tid, process; /* The latter is -1 if it is unknown, and 0 if no mapping existed when the READ arrived. */
     struct shared_mappings mappings;
+    bool orphaned; /* Its thread exited before its process was known. */
     struct env_timer timer; /* repeats the decision */
     unsigned waits;
     uint64_t sent_at;
@@ -154,6 +155,16 @@ static bool judge_caller(struct direct_reply *r, const struct pending_request *t
     return true;
 }
 
+/* Only an asynchronous read outlives its thread, so this fails no other call. */
+static void assume_mappings(struct direct_reply *r, const struct pending_request *t)
+{
+    uint64_t ino = pinned_any_overlap(r->m, t);
+
+    r->mappings.all = tc_realloc(r->mappings.all, sizeof(*r->mappings.all));
+    r->mappings.all[0] = (struct shared_mapping){.end = UINT64_MAX, .ino = ino};
+    r->mappings.n = ino != 0;
+}
+
 static void decide(struct env_timer *timer)
 {
     struct direct_reply *r = container_of(timer, struct direct_reply, timer);
@@ -161,8 +172,10 @@ static void decide(struct env_timer *timer)
 
     if (!t) /* The mount has been stopped. */
         return;
+    if (r->orphaned)
+        assume_mappings(r, t);
     if (!any_is_lost(r, t)) {
-        pinned_thread_checked(r->m, r->tid, r->mappings.n > 0);
+        pinned_thread_checked(r->m, r->tid, r->mappings.n > 0 || r->orphaned);
     } else if (!judge_caller(r, t)) {
         env_timer_set(r->m->env, timer, env_now(r->m->env) + r->waits * ASK_LATER_NS);
         return;
@@ -178,8 +191,9 @@ static void inspect_run(struct env_job *j)
     if (!notify_gate_enter())
         return;
     r->mappings = shared_mappings_of(r->tid, r->m->dev);
-    if (r->mappings.n == 0 && r->process > 0 && proc_process(r->tid) < 0) /* The thread has exited. */
+    if (r->mappings.n == 0 && r->process > 0 && r->process != r->tid) /* The thread may be exiting. */
         r->mappings = shared_mappings_of(r->process, r->m->dev);
+    r->orphaned = r->mappings.n == 0 && r->process < 0 && proc_state(r->tid) == 'X';
     notify_gate_leave();
 }
 
@@ -200,7 +214,7 @@ bool direct_reply_start(struct tc_mount *m, const struct pending_request *t, con
     if (!inspects && !tc_may_have_mappings(m->client))
         return false;
     r = tc_malloc(sizeof(*r) + out->len);
-    *r = (struct direct_reply){.m = m, .unique = t->unique, .tid = t->tid, .process = t->process, .timer.fn = decide};
+    *r = (struct direct_reply){.m = m, .unique = t->unique, .tid = t->tid, .process = t->restored ? -1 : t->process, .timer.fn = decide};
     r->len = iov_gather(r->bytes, out->len, iov, count);
     if (inspects) {
         r->job = (struct env_job){.run = inspect_run, .done = inspect_done};

@@ -258,6 +258,20 @@ bool pinned_overlaps_removal(const struct tc_mount *m, const struct pending_requ
     return t->restored || (pinned_may_be_lost(m, t, ino) && (f->removals > 0 || pin_grace_covers(&f->grace, t->arrived_at)));
 }
 
+uint64_t pinned_any_overlap(const struct tc_mount *m, const struct pending_request *t)
+{
+    uint64_t found = 0;
+
+    for (const struct pinned_file *f = m->pinned ? m->pinned->files : NULL; f; f = f->hh.next) {
+        if (!pinned_overlaps_removal(m, t, f->ino))
+            continue;
+        if (f->removals == 0)
+            return f->ino;
+        found = f->ino;
+    }
+    return found;
+}
+
 bool pinned_is_being_removed(const struct tc_mount *m, uint64_t ino)
 {
     const struct pinned_file *f = file_find(m, ino);

@@ -40,6 +40,8 @@ bool pinned_needs_inspection(const struct tc_mount *m, const struct pending_requ
 bool pinned_may_be_lost(const struct tc_mount *m, const struct pending_request *t, uint64_t ino);
 /* The same, but false for a removal whose grace period had ended when @t arrived. */
 bool pinned_overlaps_removal(const struct tc_mount *m, const struct pending_request *t, uint64_t ino);
+/* Returns a file for which that is true, or 0. It prefers one whose removal has ended. */
+uint64_t pinned_any_overlap(const struct tc_mount *m, const struct pending_request *t);
 bool pinned_is_being_removed(const struct tc_mount *m, uint64_t ino);
 /* The invalidations that have ended so far do not concern the thread's future READs. */
 void pinned_thread_checked(struct tc_mount *m, int tid, bool has_mappings);

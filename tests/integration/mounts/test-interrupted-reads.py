@@ -208,8 +208,8 @@ class Transfer(collections.namedtuple('Transfer', 'way source data mapping their
             count = result()
             assert count == -errno.EINTR or (count == PAGE and first[:] == self.data[PAGE:2 * PAGE]), count
 
-    def read_by_exited_thread(self):
-        with aio_read(self.source, self.mapping, 0, in_new_thread) as result:
+    def read_by_exited_thread(self, submit=in_new_thread):
+        with aio_read(self.source, self.mapping, 0, submit) as result:
             count = result()
             assert count == -errno.EINTR or (count == SIZE and self.mapping[:] == self.data), count
 
@@ -271,6 +271,18 @@ def recall_during_direct_read(c, near, far, read_ways):
     if 'aio' in read_ways:
         until_effective(invalidated_during, c, near, far, 'preadv', Transfer.read_beside_aio, Transfer.write_elsewhere)
         until_effective(invalidated_during, c, near, far, 'aio', Transfer.read_by_exited_thread, Transfer.write_elsewhere)
+
+
+@suite.case
+def submitter_exits_first(c, near, far):
+    """The thread that submits an asynchronous read has gone before the daemon sees the READ, so its process is unknown."""
+    def submit(call):
+        with stopped(near.served_by()):
+            thread, result = in_new_thread(lambda: (threading.get_native_id(), call()))
+            wait_until('the thread has gone', lambda: not os.path.exists('/proc/self/task/%d' % thread))
+        return result
+
+    until_effective(invalidated_during, c, near, far, 'aio', lambda t: t.read_by_exited_thread(submit), Transfer.write_elsewhere)
 
 
 @suite.case
@@ -346,6 +358,8 @@ def main():
             recall_during_direct_read(c, near, far, read_ways)
             direct_reads_beside_writer(c, fresh, far, read_ways)
             unrelated_reads(c, fresh, far, read_ways)
+        if 'aio' not in ways.unavailable():
+            submitter_exits_first(c, fresh, far)
         if os.geteuid() == 0:
             uninspected_reader(c, c.mount('uninspected'), far)
         else:
