@@ -74,10 +74,20 @@ bool direct_reply_is_sending(const struct tc_mount *m, uint64_t time)
 
 /* ---- deciding ---- */
 
+/* Whether the kernel would continue @t through its page cache after an empty reply, provided that the read is synchronous. */
+static bool can_continue(const struct direct_reply *r, const struct pending_request *t)
+{
+    const struct tc_file *f = tc_file_of(r->m->client, request_read_in(t->q).fh);
+
+    return !r->mappings.has_ring && f && !file_direct(f);
+}
+
 static bool any_is_lost(const struct direct_reply *r, const struct pending_request *t)
 {
     for (size_t n = 0; n < r->mappings.n; n++) {
-        if (pinned_may_be_lost(r->m, t, r->mappings.all[n].ino))
+        uint64_t ino = r->mappings.all[n].ino;
+
+        if (pinned_may_be_lost(r->m, t, ino) || (pinned_may_be_resized(r->m, t, ino) && can_continue(r, t)))
             return true;
     }
     return false;
@@ -128,9 +138,8 @@ static bool may_be_submitting(const struct direct_reply *r, const struct system_
 static bool judge_caller(struct direct_reply *r, const struct pending_request *t)
 {
     struct system_call call = system_call_of(r->tid);
-    const struct tc_file *f = tc_file_of(r->m->client, request_read_in(t->q).fh);
     bool synchronous = is_synchronous(r, t, &call), submitting = may_be_submitting(r, &call);
-    bool continues = synchronous && !r->mappings.has_ring && f && !file_direct(f);
+    bool continues = synchronous && can_continue(r, t);
     bool known = synchronous && call.buffer_len > 0;
     struct range buffer = known ? (struct range){call.buffer, call.buffer + call.buffer_len} : (struct range){0, UINT64_MAX};
 
@@ -141,10 +150,11 @@ static bool judge_caller(struct direct_reply *r, const struct pending_request *t
     if (!known && !continues && any_is_being_removed(r) && ++r->waits < WAITS_MAX)
         return false;
     for (const struct shared_mapping *map = r->mappings.all; map < r->mappings.all + r->mappings.n; map++) {
-        if (map->end <= buffer.start || map->start >= buffer.end)
-            continue;
         /* An unknown buffer is nearly always ordinary memory, so only a read that has really overlapped the removal fails. */
-        if (known || continues ? !pinned_may_be_lost(r->m, t, map->ino) : !pinned_overlaps_removal(r->m, t, map->ino))
+        bool lost = known || continues ? pinned_may_be_lost(r->m, t, map->ino) : pinned_overlaps_removal(r->m, t, map->ino);
+
+        lost = lost || (continues && pinned_may_be_resized(r->m, t, map->ino));
+        if (!lost || map->end <= buffer.start || map->start >= buffer.end)
             continue;
         refuse(r, continues ? 0 : EINTR);
         if (!continues)

@@ -15,10 +15,13 @@
 #include "fuse/dentry_expiry.h"
 #include "fuse/guarded_ops.h"
 #include "fuse/page_writeback.h"
+#include "fuse/pinned_pages.h"
 #include "fuse/snapshot_nodes.h"
 #include "fuse/write_origin.h"
 #include "fuse/xattr_limit.h"
 #include "namespace/s3_access.h"
+
+#define TRUNCATION_RETRY_NS (NS_PER_MS / 10)
 
 /* An entry with a reference counted by the kernel: given back if the reply does not arrive. @cacheable: its attributes. */
 void answer_entry(struct fop *op, int status, const struct tc_entry *e, bool cacheable)
@@ -138,6 +141,56 @@ static uint64_t to_ns(struct timespec ts)
     return (uint64_t)ts.tv_sec * NS_PER_S + (uint64_t)ts.tv_nsec;
 }
 
+static void setattr_start(struct fop *op, const struct setattr_req *set)
+{
+    if (op->truncates && invalidation_refuses_truncation(op->m, op->ino))
+        reply_status(op, -TC_E_INTR);
+    else if (set->mask == 0) /* only ctime: nothing of it is the caller's to set */
+        op->call = tc_getattr(op->m->client, op->ino, reply_setattr, op);
+    else if (op->file && (set->mask & ~(uint32_t)SET_KILL_PRIV) == SET_SIZE)
+        truncate_or_undo(op, set, reply_setattr);
+    else
+        guarded_setattr(op, set, reply_setattr);
+}
+
+/* A truncation that waits for the replies to direct READs (docs/internals/FUSE.md 3.2.1). */
+struct waiting_truncation {
+    struct setattr_req set;
+    uint64_t arrived_at;
+};
+
+static void truncation_retry(struct env_timer *timer)
+{
+    struct fop *op = container_of(timer, struct fop, timer);
+    struct waiting_truncation w = *(struct waiting_truncation *)op->state;
+    struct tc_mount *m = op->m;
+
+    if (!pinned_resize_may_start(m, op->ino, w.arrived_at)) {
+        env_timer_set(m->env, timer, env_now(m->env) + TRUNCATION_RETRY_NS);
+        return;
+    }
+    free(TAKE(op->state));
+    tc_on_behalf(m->client, op->request);
+    setattr_start(op, &w.set);
+    tc_on_behalf(m->client, 0);
+}
+
+static void truncation_start(struct fop *op, const struct setattr_req *set)
+{
+    uint64_t now = env_now(op->m->env);
+    struct waiting_truncation *w;
+
+    if (pinned_resize_may_start(op->m, op->ino, now)) {
+        setattr_start(op, set);
+        return;
+    }
+    op->state = w = tc_malloc(sizeof(*w));
+    *w = (struct waiting_truncation){*set, now};
+    op->free_state = free;
+    op->timer.fn = truncation_retry;
+    env_timer_set(op->m->env, &op->timer, now + TRUNCATION_RETRY_NS);
+}
+
 static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set, struct fuse_file_info *fi)
 {
     static const struct {
@@ -169,20 +222,14 @@ static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_s
     op->file = fi && (set.mask & SET_SIZE) ? tc_file_of(op->m->client, fi->fh) : NULL;
     op->truncates = set.mask & SET_SIZE;
     op->restored = op->m->handling_restored;
-    if (op->truncates && invalidation_refuses_truncation(op->m, op->ino)) {
-        reply_status(op, -TC_E_INTR);
-        return;
-    }
     if (op->truncates && set.size == 0) {
         set.deleter.uid = caller_of(req).uid;
         set.has_deleter = set.deleter.uid != ID_UNKNOWN;
     }
-    if (set.mask == 0) /* only ctime: nothing of it is the caller's to set */
-        op->call = tc_getattr(op->m->client, op->ino, reply_setattr, op);
-    else if (op->file && (set.mask & ~(uint32_t)SET_KILL_PRIV) == SET_SIZE)
-        truncate_or_undo(op, &set, reply_setattr);
+    if (op->truncates)
+        truncation_start(op, &set);
     else
-        guarded_setattr(op, &set, reply_setattr);
+        setattr_start(op, &set);
 }
 
 static void reply_link_target(void *arg, int status, const void *data, size_t len)

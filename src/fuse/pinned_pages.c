@@ -14,8 +14,10 @@
 #define RETRY_EXPECTED_NS NS_PER_S /* after a refused READ */
 #define DELAY_MIN_NS (25 * NS_PER_MS)
 #define DELAY_MAX_NS (200 * NS_PER_MS) /* Other clients wait for the invalidation. */
+#define RESIZE_LOOK_NS (5 * NS_PER_MS) /* until the first look at a truncating thread; the interval then doubles */
+#define RESIZE_RUNS_NS (10 * NS_PER_S) /* A thread that is still runnable after this time has left the kernel. */
 
-/* A file that has been invalidated or written back while it was open for reading and writing. */
+/* A file that has been invalidated, truncated or written back while it was open for reading and writing. */
 struct pinned_file {
     uint64_t ino;
     unsigned removals;  /* in progress */
@@ -25,6 +27,12 @@ struct pinned_file {
     uint64_t delay;     /* of its invalidations, until @delay_ends */
     uint64_t delay_ends;
     uint64_t delay_for; /* the value of @removed when @delay was last raised */
+    bool resizing;      /* from the start of a truncation until thread @resizer has returned from it */
+    int resizer;
+    uint64_t resize_answered_at;
+    uint64_t resized; /* like @removed */
+    struct env_timer resize_timer;
+    struct tc_mount *m;
     UT_hash_handle hh;
 };
 
@@ -38,6 +46,7 @@ struct pinned_reader {
 struct pinned_pages {
     uint64_t serial;
     unsigned removals; /* in progress, of all files */
+    unsigned resizes;  /* likewise */
     struct pinned_file *files;
     uint64_t distrust_until; /* Any thread may have gained a mapping, so trust that ends before this time is void. */
     struct pinned_reader readers[READERS_MAX]; /* After a collision, a thread starts again from the serial 0. */
@@ -59,6 +68,13 @@ static struct pinned_file *file_find(const struct tc_mount *m, uint64_t ino)
     return f;
 }
 
+static void set_resizing(struct pinned_file *f, bool resizing)
+{
+    f->m->pinned->resizes += (unsigned)(resizing - f->resizing);
+    f->resizing = resizing;
+    env_timer_cancel(f->m->env, &f->resize_timer);
+}
+
 void pinned_file_released(struct tc_mount *m, uint64_t ino)
 {
     struct pinned_file *f = file_find(m, ino);
@@ -67,6 +83,7 @@ void pinned_file_released(struct tc_mount *m, uint64_t ino)
         return;
     HASH_DEL(m->pinned->files, f);
     pin_grace_cancel(&f->grace);
+    set_resizing(f, false);
     free(f);
 }
 
@@ -92,6 +109,7 @@ static struct pinned_file *file_get(struct tc_mount *m, uint64_t ino)
         return f;
     sweep_oldest(m);
     f = tc_calloc(1, sizeof(*f));
+    f->m = m;
     f->ino = f->grace.ino = ino;
     s->distrust_until = env_now(m->env) + UNMAPPED_NS;
     HASH_ADD(hh, s->files, ino, sizeof(f->ino), f);
@@ -108,6 +126,12 @@ void pinned_file_written_back(struct tc_mount *m, uint64_t ino)
         m->pinned->distrust_until = env_now(m->env) + UNMAPPED_NS;
     f->written_back = true;
     f->grace.page_requests++;
+}
+
+/* A previous daemon may have received the pages. */
+static bool may_be_written_back(const struct pinned_file *f)
+{
+    return f->written_back || (f->m->kept->generation > 1 && !f->removed);
 }
 
 /* ---- invalidations ---- */
@@ -143,7 +167,7 @@ void page_removal_ended(struct tc_mount *m, struct page_removal *r, uint64_t ino
         f->removals--;
         m->pinned->removals--;
     }
-    if (f->written_back || (m->kept->generation > 1 && !f->removed)) { /* A previous daemon may have received the pages. */
+    if (may_be_written_back(f)) {
         f->removed = ++m->pinned->serial;
         pin_grace_begin(m, &f->grace);
     }
@@ -155,6 +179,54 @@ bool page_removal_is_settling(const struct tc_mount *m, uint64_t ino)
     const struct pinned_file *f = file_find(m, ino);
 
     return f && pin_grace_ends_soon(m, &f->grace);
+}
+
+/* ---- truncations ---- */
+
+/* No request marks the end of the removal, but the thread only runs or sleeps uninterruptibly until then. */
+static void resize_look(struct env_timer *timer)
+{
+    struct pinned_file *f = container_of(timer, struct pinned_file, resize_timer);
+    uint64_t now = env_now(f->m->env), waited = now - f->resize_answered_at;
+    char state = proc_state(f->resizer);
+
+    if (state == 'D' || ((state == 'R' || state == '?') && waited < RESIZE_RUNS_NS)) {
+        env_timer_set(f->m->env, timer, now + MIN(waited, RESIZE_RUNS_NS));
+        return;
+    }
+    set_resizing(f, false);
+    if (may_be_written_back(f))
+        f->resized = ++f->m->pinned->serial;
+}
+
+bool pinned_resize_may_start(struct tc_mount *m, uint64_t ino, uint64_t arrived_at)
+{
+    struct pinned_file *f = file_get(m, ino);
+
+    if (!f)
+        return true;
+    set_resizing(f, true);
+    return !direct_reply_is_sending(m, arrived_at) || env_now(m->env) >= arrived_at + REPLY_WAIT_NS;
+}
+
+void pinned_resize_answered(struct tc_mount *m, uint64_t ino, int tid)
+{
+    struct pinned_file *f = file_get(m, ino); /* It may have been opened meanwhile. */
+
+    if (!f)
+        return;
+    set_resizing(f, true);
+    f->resizer = tid;
+    f->resize_answered_at = env_now(m->env);
+    f->resize_timer.fn = resize_look;
+    env_timer_set(m->env, &f->resize_timer, f->resize_answered_at + RESIZE_LOOK_NS);
+}
+
+bool pinned_may_be_resized(const struct tc_mount *m, const struct pending_request *t, uint64_t ino)
+{
+    const struct pinned_file *f = file_find(m, ino);
+
+    return f && (f->resizing || f->resized > t->pinned_since);
 }
 
 /* ---- readers ---- */
@@ -238,7 +310,7 @@ bool pinned_needs_inspection(const struct tc_mount *m, const struct pending_requ
         return false;
     if (t->restored)
         return true;
-    if (!m->pinned || (m->pinned->removals == 0 && m->pinned->serial == t->pinned_since))
+    if (!m->pinned || (m->pinned->removals == 0 && m->pinned->resizes == 0 && m->pinned->serial == t->pinned_since))
         return false;
     r = reader_of(m, t->tid);
     return r->tid != t->tid || env_now(m->env) >= r->unmapped_until || r->unmapped_until <= m->pinned->distrust_until;

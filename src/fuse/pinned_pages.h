@@ -25,6 +25,15 @@ void page_removal_ended(struct tc_mount *m, struct page_removal *r, uint64_t ino
 /* Whether an invalidation whose notifications have returned should still wait for their grace period (pin_grace.h). */
 bool page_removal_is_settling(const struct tc_mount *m, uint64_t ino);
 
+/* ---- truncations on this mount, after whose reply the kernel removes all pages by itself ---- */
+
+/* Call this until it returns true, and only then carry out the truncation, whose request arrived at @arrived_at. */
+bool pinned_resize_may_start(struct tc_mount *m, uint64_t ino, uint64_t arrived_at);
+/* Thread @tid has been sent the reply to a truncation, whatever its result. */
+void pinned_resize_answered(struct tc_mount *m, uint64_t ino, int tid);
+/* Like pinned_may_be_lost(), but for truncations. It stays true for a while after their end, so it must not make a read fail. */
+bool pinned_may_be_resized(const struct tc_mount *m, const struct pending_request *t, uint64_t ino);
+
 /* ---- requests ---- */
 
 /* Call this for each request as it arrives. It sets t->pinned_since, t->arrived_at and t->process. */

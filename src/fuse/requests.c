@@ -212,6 +212,8 @@ static void leave(struct tc_mount *m, struct pending_request *t)
         at = &(*at)->chain;
     *at = t->chain;
     m->n_transfers -= request_is_transfer(t->q);
+    if (m->client && request_is_truncation(t->q))
+        pinned_resize_answered(m, request_inode(m, t->q), t->tid);
     takeover_mem_clear_kind(t->q, RECORD_ANSWER);
     takeover_mem_clear_kind(t->q, RECORD_REQUEST);
     if (m->client)

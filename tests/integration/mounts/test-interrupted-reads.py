@@ -174,11 +174,14 @@ def in_new_thread(function, *args):
         return pool.submit(function, *args).result()
 
 
-class Transfer(collections.namedtuple('Transfer', 'way source data mapping theirs')):
-    """A descriptor of a file that is not cached, its data, a mapping of another file, and another client's descriptor of that."""
+class Transfer(collections.namedtuple('Transfer', 'way source data mapping mine theirs')):
+    """A descriptor of a file that is not cached, its data, a mapping of another file, and two clients' descriptors of that."""
 
     def write_elsewhere(self):
         os.pwrite(self.theirs, b'y', SIZE)
+
+    def resize_here(self):
+        os.ftruncate(self.mine, 4 * SIZE + 3 - os.fstat(self.mine).st_size)
 
     def read_again_if_refused(self, buffer, attempts):
         while (count := read_once(self.way, self.source, buffer)) != SIZE:
@@ -224,7 +227,7 @@ def transfer(near, far, way):
     with open(os.open(near.path + name + '-source', flags), 'rb') as source, open(far.path + name, 'w+b') as theirs:
         resize(theirs.fileno(), SIZE, SIZE + 1)
         with open(near.path + name, 'r+b') as mine, mmap.mmap(mine.fileno(), SIZE) as mapping:
-            yield Transfer(way, source.fileno(), data, mapping, theirs.fileno())
+            yield Transfer(way, source.fileno(), data, mapping, mine.fileno(), theirs.fileno())
 
 
 def is_resident(buffer):
@@ -320,6 +323,22 @@ def direct_reads_beside_writer(c, near, far, read_ways):
 
 
 @suite.case
+def direct_reads_beside_resizes(c, near, far, read_ways):
+    """The kernel drops all pages by itself after a local truncation. No read fails, and those that can continue keep their data."""
+    for way in read_ways:
+        continues = way in ('pread', 'preadv') and not has_ring()
+        for _ in range(8 if continues else 1):
+            with transfer(near, far, way) as t:
+                t.mapping[:] = bytes(SIZE)
+                reading = background(t.read_into_mapping if continues else t.read_into_memory, 1)
+                while not reading.done():
+                    t.resize_here()
+                reading.result()
+                t.resize_here()
+                t.read_into_mapping(attempts=1)
+
+
+@suite.case
 def uninspected_reader(c, near, far):
     """Its mappings are unknown, like those of a loop device's thread, so another file's invalidation must not fail its read."""
     until_effective(invalidated_during, c, near, far, 'appending', Transfer.read_into_memory, Transfer.write_elsewhere)
@@ -357,6 +376,7 @@ def main():
         for read_ways in groups_of_ways():
             recall_during_direct_read(c, near, far, read_ways)
             direct_reads_beside_writer(c, fresh, far, read_ways)
+            direct_reads_beside_resizes(c, fresh, far, read_ways)
             unrelated_reads(c, fresh, far, read_ways)
         if 'aio' not in ways.unavailable():
             submitter_exits_first(c, fresh, far)
