@@ -25,7 +25,7 @@ ALLOWED: dict[str, list[str]] = {
         'meta/server/server_recovery.c reconcile_window', 'meta/nodes/server_salvage.c survey',
         'meta/fsm/fsm_risk.c range_risk fsm_risk_scan', 'storage/server/server_damaged_chunks.c', 'storage/server/server_data.c',
         'storage/server/server_digests.c', 'storage/server/server_relay.c', 'storage/server/server_survey.c',
-        'storage/server/server_unclean.c', 'storage/stripes/seal.c seal_chunk'],
+        'storage/server/server_unclean.c', 'storage/stripes/finder_batch.c settle_chunk', 'storage/stripes/seal.c seal_chunk'],
     'They repair and move replicas. recovery_holders.c does the bookkeeping for holder groups.': [
         'storage/repair/compare_*.c', 'storage/repair/heal.c', 'storage/repair/joined.c', 'storage/repair/look.c',
         'storage/repair/recovery.c', 'storage/repair/recovery_former.c', 'storage/repair/recovery_group.c', 'storage/repair/refill*.c',
