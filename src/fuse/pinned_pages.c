@@ -7,6 +7,7 @@
 #include "fuse/mount_record.h"
 #include "fuse/pin_grace.h"
 #include "fuse/proc.h"
+#include "fuse/system_call.h"
 
 #define READERS_MAX 4096u
 #define UNMAPPED_NS NS_PER_S       /* A thread without mappings is inspected at most once in this time. */
@@ -41,6 +42,7 @@ struct pinned_reader {
     int process; /* 0 until it is needed */
     uint64_t since;
     uint64_t unmapped_until;
+    uint64_t resized_ino; /* the file of its last truncation, until its next request */
 };
 
 struct pinned_pages {
@@ -57,6 +59,21 @@ static struct pinned_pages *state_of(struct tc_mount *m)
     if (!m->pinned)
         m->pinned = tc_calloc(1, sizeof(*m->pinned));
     return m->pinned;
+}
+
+static struct pinned_reader *reader_of(const struct tc_mount *m, int tid)
+{
+    return &m->pinned->readers[(unsigned)tid % READERS_MAX];
+}
+
+/* Returns the thread's entry, which replaces that of any other thread. */
+static struct pinned_reader *reader_get(struct tc_mount *m, int tid)
+{
+    struct pinned_reader *r = &state_of(m)->readers[(unsigned)tid % READERS_MAX];
+
+    if (r->tid != tid)
+        *r = (struct pinned_reader){.tid = tid};
+    return r;
 }
 
 static struct pinned_file *file_find(const struct tc_mount *m, uint64_t ino)
@@ -183,20 +200,47 @@ bool page_removal_is_settling(const struct tc_mount *m, uint64_t ino)
 
 /* ---- truncations ---- */
 
-/* No request marks the end of the removal, but the thread only runs or sleeps uninterruptibly until then. */
+static void resize_end(struct pinned_file *f)
+{
+    set_resizing(f, false);
+    if (may_be_written_back(f))
+        f->resized = ++f->m->pinned->serial;
+}
+
+/* A thread that is removing pages only runs or sleeps uninterruptibly. */
+static bool may_be_truncating(int tid, uint64_t waited)
+{
+    char state = proc_state(tid);
+    enum system_call_kind call = state == 'D' ? system_call_of(tid).kind : SYSCALL_UNKNOWN;
+
+    if (call == SYSCALL_UNKNOWN || call == SYSCALL_RUNNING)
+        return strchr("RD?", state) && waited < RESIZE_RUNS_NS;
+    return call == SYSCALL_TRUNCATE || call == SYSCALL_WORKER;
+}
+
 static void resize_look(struct env_timer *timer)
 {
     struct pinned_file *f = container_of(timer, struct pinned_file, resize_timer);
     uint64_t now = env_now(f->m->env), waited = now - f->resize_answered_at;
-    char state = proc_state(f->resizer);
 
-    if (state == 'D' || ((state == 'R' || state == '?') && waited < RESIZE_RUNS_NS)) {
+    if (may_be_truncating(f->resizer, waited))
         env_timer_set(f->m->env, timer, now + MIN(waited, RESIZE_RUNS_NS));
+    else
+        resize_end(f);
+}
+
+/* The removal itself sends only dirty pages, so any other request shows that its thread has returned. */
+static void resizer_passed(struct tc_mount *m, const struct pending_request *t)
+{
+    struct pinned_reader *r = reader_of(m, t->tid);
+    struct pinned_file *f;
+
+    if (t->tid <= 0 || r->tid != t->tid || !r->resized_ino || request_write_in(t->q).write_flags & FUSE_WRITE_CACHE)
         return;
-    }
-    set_resizing(f, false);
-    if (may_be_written_back(f))
-        f->resized = ++f->m->pinned->serial;
+    f = file_find(m, r->resized_ino);
+    r->resized_ino = 0;
+    if (f && f->resizer == t->tid && env_timer_armed(&f->resize_timer))
+        resize_end(f);
 }
 
 bool pinned_resize_may_start(struct tc_mount *m, uint64_t ino, uint64_t arrived_at)
@@ -217,6 +261,7 @@ void pinned_resize_answered(struct tc_mount *m, uint64_t ino, int tid)
         return;
     set_resizing(f, true);
     f->resizer = tid;
+    reader_get(m, tid)->resized_ino = ino;
     f->resize_answered_at = env_now(m->env);
     f->resize_timer.fn = resize_look;
     env_timer_set(m->env, &f->resize_timer, f->resize_answered_at + RESIZE_LOOK_NS);
@@ -230,21 +275,6 @@ bool pinned_may_be_resized(const struct tc_mount *m, const struct pending_reques
 }
 
 /* ---- readers ---- */
-
-static struct pinned_reader *reader_of(const struct tc_mount *m, int tid)
-{
-    return &m->pinned->readers[(unsigned)tid % READERS_MAX];
-}
-
-/* Returns the thread's entry, which replaces that of any other thread. */
-static struct pinned_reader *reader_get(struct tc_mount *m, int tid)
-{
-    struct pinned_reader *r = &state_of(m)->readers[(unsigned)tid % READERS_MAX];
-
-    if (r->tid != tid)
-        *r = (struct pinned_reader){.tid = tid};
-    return r;
-}
 
 /* The thread may have exited by the time of the reply, as the workers of io_uring do during an outage. */
 static void direct_read_arrived(struct tc_mount *m, struct pending_request *t)
@@ -279,6 +309,8 @@ static void open_arrived(struct tc_mount *m, const struct pending_request *t)
 
 void pinned_request_arrived(struct tc_mount *m, struct pending_request *t)
 {
+    if (m->pinned)
+        resizer_passed(m, t);
     if (request_is_direct_read(t->q))
         direct_read_arrived(m, t);
     else if (m->pinned && t->q->opcode == FUSE_READ)

@@ -48,6 +48,8 @@ static const struct {
     {SYS_io_uring_enter, COMPAT(426, 426), SYSCALL_SUBMIT},
     {SYS_ftruncate, COMPAT(93, 93), SYSCALL_TRUNCATE},
     {NONE, COMPAT(194, 194), SYSCALL_TRUNCATE}, /* ftruncate64 */
+    {SYS_truncate, COMPAT(92, 92), SYSCALL_TRUNCATE},
+    {NONE, COMPAT(193, 193), SYSCALL_TRUNCATE}, /* truncate64 */
 #ifdef SYS_rename
     {SYS_rename, NONE, SYSCALL_RENAME},
 #endif

@@ -15,7 +15,7 @@ enum system_call_kind {
     SYSCALL_WRITE,    /* any synchronous write without RWF_APPEND */
     SYSCALL_APPEND,   /* pwritev2() with RWF_APPEND */
     SYSCALL_SUBMIT,   /* to AIO or io_uring */
-    SYSCALL_TRUNCATE, /* ftruncate() */
+    SYSCALL_TRUNCATE, /* truncate() and ftruncate() */
     SYSCALL_RENAME,
     SYSCALL_EXCHANGE, /* renameat2() with RENAME_EXCHANGE */
     SYSCALL_OTHER,

@@ -339,6 +339,15 @@ def direct_reads_beside_resizes(c, near, far, read_ways):
 
 
 @suite.case
+def read_after_resize(c, near, far):
+    """A truncation that has returned does not send its thread's reads through the page cache."""
+    with transfer(near, far, 'pread') as t, mmap.mmap(t.source, SIZE, access=mmap.ACCESS_COPY) as source:
+        t.resize_here()
+        t.read_into_mapping()
+        assert not is_resident(source)
+
+
+@suite.case
 def uninspected_reader(c, near, far):
     """Its mappings are unknown, like those of a loop device's thread, so another file's invalidation must not fail its read."""
     until_effective(invalidated_during, c, near, far, 'appending', Transfer.read_into_memory, Transfer.write_elsewhere)
@@ -373,6 +382,7 @@ def main():
         answered_twice(c, near, far)
         takeover_during_direct_read(c, near, far)
         mapped_by_another_thread(c, fresh, far)
+        read_after_resize(c, fresh, far)
         for read_ways in groups_of_ways():
             recall_during_direct_read(c, near, far, read_ways)
             direct_reads_beside_writer(c, fresh, far, read_ways)
