@@ -161,7 +161,7 @@ static bool judge_caller(struct direct_reply *r, const struct pending_request *t
             pinned_expect_retry(r->m, map->ino);
     }
     if (!submitting)
-        pinned_thread_checked(r->m, r->tid, true);
+        pinned_thread_checked(r->m, r->tid);
     return true;
 }
 
@@ -185,7 +185,7 @@ static void decide(struct env_timer *timer)
     if (r->orphaned)
         assume_mappings(r, t);
     if (!any_is_lost(r, t)) {
-        pinned_thread_checked(r->m, r->tid, r->mappings.n > 0 || r->orphaned);
+        pinned_thread_checked(r->m, r->tid);
     } else if (!judge_caller(r, t)) {
         env_timer_set(r->m->env, timer, env_now(r->m->env) + r->waits * ASK_LATER_NS);
         return;

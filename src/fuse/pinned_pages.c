@@ -10,7 +10,6 @@
 #include "fuse/system_call.h"
 
 #define READERS_MAX 4096u
-#define UNMAPPED_NS NS_PER_S       /* A thread without mappings is inspected at most once in this time. */
 #define REPLY_WAIT_NS NS_PER_S     /* A reply that takes longer waits for a page, perhaps behind the recall that needs the invalidation. */
 #define RETRY_EXPECTED_NS NS_PER_S /* after a refused READ */
 #define DELAY_MIN_NS (25 * NS_PER_MS)
@@ -41,7 +40,6 @@ struct pinned_reader {
     int tid;
     int process; /* 0 until it is needed */
     uint64_t since;
-    uint64_t unmapped_until;
     uint64_t resized_ino; /* the file of its last truncation, until its next request */
 };
 
@@ -50,7 +48,6 @@ struct pinned_pages {
     unsigned removals; /* in progress, of all files */
     unsigned resizes;  /* likewise */
     struct pinned_file *files;
-    uint64_t distrust_until; /* Any thread may have gained a mapping, so trust that ends before this time is void. */
     struct pinned_reader readers[READERS_MAX]; /* After a collision, a thread starts again from the serial 0. */
 };
 
@@ -128,7 +125,6 @@ static struct pinned_file *file_get(struct tc_mount *m, uint64_t ino)
     f = tc_calloc(1, sizeof(*f));
     f->m = m;
     f->ino = f->grace.ino = ino;
-    s->distrust_until = env_now(m->env) + UNMAPPED_NS;
     HASH_ADD(hh, s->files, ino, sizeof(f->ino), f);
     return f;
 }
@@ -139,8 +135,6 @@ void pinned_file_written_back(struct tc_mount *m, uint64_t ino)
 
     if (!f)
         return;
-    if (!f->written_back)
-        m->pinned->distrust_until = env_now(m->env) + UNMAPPED_NS;
     f->written_back = true;
     f->grace.page_requests++;
 }
@@ -289,22 +283,13 @@ static void direct_read_arrived(struct tc_mount *m, struct pending_request *t)
     t->process = r->process;
 }
 
-/* This may be a fault in a new mapping, or one of a thread that has already pinned other pages. */
+/* This may be a fault of a thread that has already pinned other pages. */
 static void paged_read_arrived(struct tc_mount *m, const struct pending_request *t)
 {
     struct pinned_file *f = file_find(m, request_inode(m, t->q));
 
     if (f)
         f->grace.page_requests++;
-    if (reader_of(m, t->tid)->tid == t->tid)
-        reader_of(m, t->tid)->unmapped_until = 0;
-}
-
-static void open_arrived(struct tc_mount *m, const struct pending_request *t)
-{
-    pinned_thread_checked(m, t->tid, true);
-    if (file_find(m, request_inode(m, t->q)))
-        m->pinned->distrust_until = env_now(m->env) + UNMAPPED_NS;
 }
 
 void pinned_request_arrived(struct tc_mount *m, struct pending_request *t)
@@ -316,13 +301,13 @@ void pinned_request_arrived(struct tc_mount *m, struct pending_request *t)
     else if (m->pinned && t->q->opcode == FUSE_READ)
         paged_read_arrived(m, t);
     else if (m->pinned && (t->q->opcode == FUSE_OPEN || t->q->opcode == FUSE_CREATE))
-        open_arrived(m, t);
+        pinned_thread_checked(m, t->tid);
     if (m->pinned && reader_of(m, t->tid)->tid == t->tid)
         t->pinned_since = reader_of(m, t->tid)->since;
     pin_grace_request_arrived(m, t);
 }
 
-void pinned_thread_checked(struct tc_mount *m, int tid, bool has_mappings)
+void pinned_thread_checked(struct tc_mount *m, int tid)
 {
     struct pinned_reader *r;
 
@@ -330,22 +315,16 @@ void pinned_thread_checked(struct tc_mount *m, int tid, bool has_mappings)
         return;
     r = reader_get(m, tid);
     r->since = m->pinned->serial;
-    r->unmapped_until = has_mappings ? 0 : env_now(m->env) + UNMAPPED_NS;
     r->process = 0; /* The number may belong to another thread by now. */
 }
 
 bool pinned_needs_inspection(const struct tc_mount *m, const struct pending_request *t)
 {
-    const struct pinned_reader *r;
+    const struct pinned_pages *s = m->pinned;
 
     if (t->tid <= 0)
         return false;
-    if (t->restored)
-        return true;
-    if (!m->pinned || (m->pinned->removals == 0 && m->pinned->resizes == 0 && m->pinned->serial == t->pinned_since))
-        return false;
-    r = reader_of(m, t->tid);
-    return r->tid != t->tid || env_now(m->env) >= r->unmapped_until || r->unmapped_until <= m->pinned->distrust_until;
+    return t->restored || (s && (s->removals > 0 || s->serial != t->pinned_since || (s->resizes > 0 && tc_may_have_mappings(m->client))));
 }
 
 bool pinned_may_be_lost(const struct tc_mount *m, const struct pending_request *t, uint64_t ino)

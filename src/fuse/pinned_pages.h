@@ -53,7 +53,7 @@ bool pinned_overlaps_removal(const struct tc_mount *m, const struct pending_requ
 uint64_t pinned_any_overlap(const struct tc_mount *m, const struct pending_request *t);
 bool pinned_is_being_removed(const struct tc_mount *m, uint64_t ino);
 /* The invalidations that have ended so far do not concern the thread's future READs. */
-void pinned_thread_checked(struct tc_mount *m, int tid, bool has_mappings);
+void pinned_thread_checked(struct tc_mount *m, int tid);
 /* A reader has to repeat its call, so the next invalidations of @ino leave it time for that. */
 void pinned_expect_retry(struct tc_mount *m, uint64_t ino);
 

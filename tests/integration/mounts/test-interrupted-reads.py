@@ -365,6 +365,30 @@ def mapped_by_another_thread(c, near, far):
         until_effective(invalidated_during, c, near, far, 'pread', Transfer.read_into_mapping, Transfer.write_elsewhere, pool)
 
 
+@suite.case
+def mapped_without_request(c, near, far):
+    """The reading thread has just been found to have no mappings, and then maps cached pages of a file that is already open."""
+    def reader(t):
+        with mmap.mmap(t.mine, SIZE) as mapping:
+            t._replace(mapping=mapping).read_into_mapping()
+
+    with transfer(near, far, 'pread') as t, transfer(near, far, 'pread') as earlier, ThreadPoolExecutor(1) as pool:
+        earlier.mapping.close()
+        t.mapping[0] = 1
+        t.mapping.close()
+        t.write_elsewhere()
+        os.pread(t.mine, SIZE, 0)
+        pool.submit(earlier.read_into_memory).result()
+        thread = pool.submit(threading.get_native_id).result()
+        with storage_stopped(c):
+            reading = pool.submit(reader, t)
+            wait_until('the read waits', lambda: keeps_sleeping(thread))
+            writing = background(t.write_elsewhere)
+            time.sleep(0.3)  # The test is effective only if the pages are dropped meanwhile.
+        writing.result()
+        reading.result()
+
+
 class Hosts(Cluster):
     def within(self, name):
         return ['unshare', '--pid', '--fork', '--kill-child'] if name == 'uninspected' else []
@@ -382,6 +406,7 @@ def main():
         answered_twice(c, near, far)
         takeover_during_direct_read(c, near, far)
         mapped_by_another_thread(c, fresh, far)
+        mapped_without_request(c, fresh, far)
         read_after_resize(c, fresh, far)
         for read_ways in groups_of_ways():
             recall_during_direct_read(c, near, far, read_ways)
