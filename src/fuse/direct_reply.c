@@ -8,6 +8,9 @@
  */
 #include "fuse/direct_reply.h"
 
+#include <stdatomic.h>
+#include <unistd.h>
+
 #include "client/mapped_stores.h"
 #include "fuse/notify_gate.h"
 #include "fuse/pinned_pages.h"
@@ -28,6 +31,7 @@ struct direct_reply {
     struct env_timer timer; /* repeats the decision */
     unsigned waits;
     uint64_t sent_at;
+    atomic_int sender; /* the ID of the thread, once it has started */
     struct direct_reply *prev, *next; /* m->checked_replies, and then m->direct_replies */
     size_t len;
     uint8_t bytes[];
@@ -45,6 +49,7 @@ static void send_run(struct env_job *j)
 {
     struct direct_reply *r = container_of(j, struct direct_reply, job);
 
+    atomic_store(&r->sender, gettid());
     /* This fails if the kernel has withdrawn the request, or if the mount is ending. */
     (void)notify_gate_send(fuse_session_fd(r->m->se), &(struct iovec){r->bytes, r->len}, 1);
 }
@@ -70,6 +75,15 @@ static void send_start(struct direct_reply *r)
 bool direct_reply_is_sending(const struct tc_mount *m, uint64_t time)
 {
     return m->direct_replies && m->direct_replies->sent_at <= time;
+}
+
+bool direct_reply_is_blocked(const struct tc_mount *m, uint64_t time)
+{
+    for (const struct direct_reply *r = m->direct_replies; r && r->sent_at <= time; r = r->next) {
+        if (proc_state(atomic_load(&r->sender)) != 'D')
+            return false;
+    }
+    return true;
 }
 
 /* ---- deciding ---- */

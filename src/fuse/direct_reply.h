@@ -16,4 +16,6 @@
 bool direct_reply_start(struct tc_mount *m, const struct pending_request *t, const struct iovec *iov, int count);
 /* Whether a reply that was handed to its thread no later than @time is still being sent. */
 bool direct_reply_is_sending(const struct tc_mount *m, uint64_t time);
+/* Whether all of those replies wait for a page. */
+bool direct_reply_is_blocked(const struct tc_mount *m, uint64_t time);
 void direct_replies_free(struct tc_mount *m);

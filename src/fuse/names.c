@@ -166,7 +166,7 @@ static void truncation_retry(struct env_timer *timer)
     struct tc_mount *m = op->m;
 
     if (!pinned_resize_may_start(m, op->ino, w.arrived_at)) {
-        env_timer_set(m->env, timer, env_now(m->env) + TRUNCATION_RETRY_NS);
+        env_timer_set(m->env, timer, env_now(m->env) + MAX(TRUNCATION_RETRY_NS, (env_now(m->env) - w.arrived_at) / 4));
         return;
     }
     free(TAKE(op->state));

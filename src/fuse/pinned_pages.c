@@ -240,11 +240,14 @@ static void resizer_passed(struct tc_mount *m, const struct pending_request *t)
 bool pinned_resize_may_start(struct tc_mount *m, uint64_t ino, uint64_t arrived_at)
 {
     struct pinned_file *f = file_get(m, ino);
+    uint64_t waited = env_now(m->env) - arrived_at;
 
     if (!f)
         return true;
     set_resizing(f, true);
-    return !direct_reply_is_sending(m, arrived_at) || env_now(m->env) >= arrived_at + REPLY_WAIT_NS;
+    /* The page's holder may be waiting for its writeback, which the kernel suspends until the truncation is answered. */
+    return !direct_reply_is_sending(m, arrived_at) || waited >= REPLY_WAIT_NS ||
+           (waited >= RESIZE_LOOK_NS && direct_reply_is_blocked(m, arrived_at));
 }
 
 void pinned_resize_answered(struct tc_mount *m, uint64_t ino, int tid)
