@@ -215,9 +215,9 @@ static void inspect_run(struct env_job *j)
     if (!notify_gate_enter())
         return;
     r->mappings = shared_mappings_of(r->tid, r->m->dev);
-    if (r->mappings.n == 0 && r->process > 0 && r->process != r->tid) /* The thread may be exiting. */
+    if (!r->mappings.listed && r->process > 0 && r->process != r->tid) /* The thread may have exited. */
         r->mappings = shared_mappings_of(r->process, r->m->dev);
-    r->orphaned = r->mappings.n == 0 && r->process < 0 && proc_state(r->tid) == 'X';
+    r->orphaned = !r->mappings.listed && r->process < 0 && proc_state(r->tid) == 'X';
     notify_gate_leave();
 }
 

@@ -9,6 +9,8 @@
 #include "common/base/base.h"
 #include "fuse/proc.h"
 
+#define THREADS_TRIED 8u
+
 /* A line reads "START-END rw-s OFFSET MAJOR:MINOR INODE PATH". Only the inode number is decimal. */
 static bool parse(char *line, const char *dev, struct shared_mapping *out)
 {
@@ -31,13 +33,30 @@ static bool parse(char *line, const char *dev, struct shared_mapping *out)
     return strcmp(its_dev, dev) == 0;
 }
 
+/* A thread that has exited shows no mappings, and the main thread remains in that state until the others have exited too. */
+static char *read_maps(int tid)
+{
+    int *threads = NULL;
+    char *maps;
+    size_t count;
+
+    (void)proc_read(tid, "maps", &maps); /* Depending on the kernel, it is empty or cannot be opened. */
+    count = *maps ? 0 : proc_threads(tid, &threads);
+    for (size_t n = 0; n < MIN(count, THREADS_TRIED) && !*maps; n++) {
+        free(maps);
+        (void)proc_read(threads[n], "maps", &maps);
+    }
+    free(threads);
+    return maps;
+}
+
 struct shared_mappings shared_mappings_of(int tid, const char *dev)
 {
     struct shared_mappings found = {0};
     struct shared_mapping mapping;
-    char *maps, *rest;
+    char *maps = read_maps(tid), *rest;
 
-    (void)proc_read(tid, "maps", &maps);
+    found.listed = *maps;
     found.has_ring = strstr(maps, " /[aio]") || strstr(maps, " anon_inode:[io_uring]");
     for (char *line = strtok_r(maps, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
         if (!parse(line, dev, &mapping))

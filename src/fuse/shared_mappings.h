@@ -14,6 +14,7 @@ struct shared_mapping {
 struct shared_mappings {
     struct shared_mapping *all; /* The caller frees it. */
     size_t n;
+    bool listed;   /* The process could be inspected. */
     bool has_ring; /* The process has mapped a ring of AIO or io_uring. */
 };
 

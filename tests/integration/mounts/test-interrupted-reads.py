@@ -17,6 +17,7 @@ suite.declare('ram long')
 
 PAGE = os.sysconf('SC_PAGESIZE')
 SIZE = 2 << 20  # The kernel splits a direct read of this size.
+SYS_EXIT = 60 if os.uname().machine == 'x86_64' else 93  # It ends only the calling thread.
 libc = ctypes.CDLL(None, use_errno=True)
 background = ThreadPoolExecutor(4).submit
 
@@ -289,6 +290,34 @@ def submitter_exits_first(c, near, far):
 
 
 @suite.case
+def main_thread_exits(c, near, far):
+    """The submitting thread remains as a zombie, which has no mappings. This runs in a child process, whose exit status is the result."""
+    def check(t, result, main):
+        wait_until('the main thread exits', lambda: ') Z ' in read('/proc/self/task/%d/stat' % main))
+        os.write(ready, b'.')
+        count = result()
+        os._exit(not (count == -errno.EINTR or (count == SIZE and t.mapping[:] == t.data)))
+
+    waiting, ready = os.pipe()
+    with transfer(near, far, 'aio') as t, open(waiting, 'rb') as pipe:
+        t.mapping[:] = bytes(SIZE)
+        with storage_stopped(c):
+            if (child := os.fork()) == 0:
+                try:
+                    with aio_read(t.source, t.mapping, 0) as result:
+                        threading.Thread(target=check, args=(t, result, os.getpid())).start()
+                        libc.syscall(SYS_EXIT, 0)
+                finally:
+                    os._exit(2)
+            os.close(ready)
+            assert pipe.read(1)
+            writing = background(t.write_elsewhere)
+            time.sleep(0.3)  # The test is effective only if the pages are dropped meanwhile.
+        writing.result()
+        assert os.waitpid(child, 0)[1] == 0, 'the read has lost its data'
+
+
+@suite.case
 def unrelated_reads(c, near, far, read_ways):
     """A read into ordinary memory is not refused after the invalidation of a dirty mapping, or during that of a clean one."""
     for way in read_ways:
@@ -415,6 +444,7 @@ def main():
             unrelated_reads(c, fresh, far, read_ways)
         if 'aio' not in ways.unavailable():
             submitter_exits_first(c, fresh, far)
+            main_thread_exits(c, fresh, far)
         if os.geteuid() == 0:
             uninspected_reader(c, c.mount('uninspected'), far)
         else:
