@@ -754,11 +754,48 @@ START_TEST(lease_reads)
 }
 END_TEST
 
+/* ---- reads from followers, 1.8 ---- */
+
+#define UNCACHED_LOOKUPS 200u
+
+static void looks_up_uncached_names(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert(actor_ready(a));
+    for (unsigned n = 0; n < UNCACHED_LOOKUPS; n++) {
+        dir_drop(a->cl->tc, inode_get(a->cl->tc, root_of(a)));
+        ck_assert_int_eq(a_lookup(a, root_of(a), "missing"), -TC_E_NOENT);
+    }
+    s->ended = true;
+}
+
+START_TEST(dead_follower_is_avoided)
+{
+    struct scene s = {0};
+    struct link *link;
+    uint64_t rpcs, resends;
+
+    ck_assert(scene_start(&s, 1, NULL));
+    scene_run(&s, 1000);
+    link = &s.c->clients[0].tc->link;
+    link->read_anywhere = true;
+    rpcs = link->stats->rpcs;
+    resends = link->stats->rpc_resends;
+    member_kill(&s.c->members[cluster_leader(s.c) == s.c->members]);
+    actor_new(&s.c->clients[0], looks_up_uncached_names, &s);
+    ck_assert(scene_wait(&s, &s.ended, 60000));
+    ck_assert_uint_ge(link->stats->rpcs - rpcs, UNCACHED_LOOKUPS);
+    ck_assert_uint_eq(link->stats->rpc_resends - resends, 1);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {late_name, late_attributes, late_answers, late_end_of_x, late_end_and_times, late_end_and_link,
                                   downgraded_and_recalled, late_downgrade, late_grants, caching_right, generation,
-                                  new_leader, unannounced_leader, deaf_holder, window_full, lease_reads, late_attributes_of_an_evicted_file};
+                                  new_leader, unannounced_leader, deaf_holder, window_full, lease_reads, late_attributes_of_an_evicted_file,
+                                  dead_follower_is_avoided};
 
     return cases_run("caching", tests, ARRAY_SIZE(tests));
 }

@@ -148,6 +148,7 @@ struct meta_member_port {
     bool no_genesis;
     bool in_map; /* A cluster map has listed it. */
     bool gone;   /* A later map no longer does, so it is not asked and its slot may be reused. */
+    uint64_t avoided_until; /* It has left a read unanswered, so the leader gets its share of them (PROTOCOL 1.8). */
 };
 
 struct link { // NOLINT(clang-analyzer-optin.performance.Padding): there is one per client, and its members are grouped by topic

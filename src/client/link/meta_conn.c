@@ -29,6 +29,7 @@
 #include "common/wire/lock_notice.h"
 #include "common/wire/rpc.h"
 
+#define AVOID_NS (10 * NS_PER_S)
 #define GREET_NS (4 * NS_PER_S) /* A server that has restarted knows its clients again within this time. */
 
 static void rpc_tick(struct env_timer *t);
@@ -236,6 +237,7 @@ static bool rpc_may_go(const struct rpc *r)
 static void rpc_go(struct rpc *r)
 {
     struct link *l = r->link;
+    unsigned member;
 
     if (!rpc_may_go(r) || !rpc_enter(r)) {
         r->queued = true;
@@ -248,10 +250,9 @@ static void rpc_go(struct rpc *r)
     r->own_changes = l->own_changes;
     r->anywhere = l->read_anywhere && !r->to_leader && r->tries == 0 && r->after <= l->settled && rpc_is_plain_read(r) &&
                   meta_members_beside(l) > 0 && env_random(l->env) % 2;
-    if (r->anywhere)
-        rpc_transmit(r, meta_member_behind(l, l->leader, 1 + (unsigned)(env_random(l->env) % meta_members_beside(l))));
-    else
-        rpc_transmit(r, l->leader);
+    member = r->anywhere ? meta_member_behind(l, l->leader, 1 + (unsigned)(env_random(l->env) % meta_members_beside(l))) : l->leader;
+    r->anywhere = r->anywhere && env_now(l->env) >= l->members[member].avoided_until;
+    rpc_transmit(r, r->anywhere ? member : l->leader);
 }
 
 void rpc_pump(struct link *l)
@@ -454,6 +455,8 @@ static void rpc_tick(struct env_timer *t)
         }
         if (now < r->next_at || (!r->no_session && l->state != SESSION_VALID))
             continue;
+        if (r->anywhere)
+            l->members[r->member].avoided_until = now + AVOID_NS;
         /* Silence: the leader may be gone, so the next member is asked too. */
         if (r->refused || r->tries % 2 == 0 || beside == 0 || !TC_RULE(ASK_NEXT))
             rpc_transmit(r, l->leader);
