@@ -33,6 +33,7 @@ struct tercet_record {
     char dev[32];        /* as in /proc/self/mountinfo */
     uint64_t mounted_ms; /* CLOCK_MONOTONIC. The device number can be reused while an unmounted daemon is still flushing. */
     uint64_t succeeded;  /* set just before the supervisor exits with status 0 */
+    uint64_t instance;   /* mountinfo_instance() of the mount. The records of 0.3.0 and 0.4.0 end before this field. */
 };
 
 /* What statfs(2) reports as free inodes unless a quota limits them. It is a number that df can show. */

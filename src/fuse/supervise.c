@@ -92,8 +92,10 @@ void supervisor_record(struct supervisor_link *k, const char *mountpoint)
 
     if (k->record < 0)
         return;
-    if (mountinfo_find(mountpoint, &m))
+    if (mountinfo_find(mountpoint, &m)) {
         (void)snprintf(r.dev, sizeof(r.dev), "%s", m.dev);
+        r.instance = mountinfo_instance(m.dev);
+    }
     if (pwrite(k->record, &r, sizeof(r), 0) < 0)
         LOG_WARN("fuse", "cannot write the record that identifies this daemon to tercet umount", "errno=%d", errno);
     (void)close(k->record);
@@ -368,7 +370,7 @@ void supervise_block_signals(sigset_t *ret, sigset_t *ret_previous)
 
 int supervise_record_new(const char *dev, uint64_t mounted_ms)
 {
-    struct tercet_record r = {.mounted_ms = mounted_ms};
+    struct tercet_record r = {.mounted_ms = mounted_ms, .instance = mountinfo_instance(dev)};
     int fd = memfd_create(TERCET_RECORD, MFD_CLOEXEC);
 
     (void)snprintf(r.dev, sizeof(r.dev), "%s", dev);

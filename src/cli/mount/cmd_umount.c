@@ -38,7 +38,7 @@ static uint64_t timeout_s = 60;
 struct umount {
     const struct cli *cli;
     const char *dir;
-    uint64_t instance; /* from mounts_instance(), before the unmount */
+    uint64_t instance; /* from mountinfo_instance(), before the unmount */
     uint64_t end_ns;   /* when --timeout expires */
 };
 
@@ -116,9 +116,9 @@ static int await_rest(const struct umount *u, const char *dev, const struct moun
 
 static int umount_dir(const struct cli *cli, struct mountinfo *m)
 {
-    const struct umount *u = &(struct umount){.cli = cli, .dir = m->dir, .instance = mounts_instance(m->dev),
+    const struct umount *u = &(struct umount){.cli = cli, .dir = m->dir, .instance = mountinfo_instance(m->dev),
                                               .end_ns = monotonic_ns() + MIN(timeout_s, (uint64_t)INT_MAX) * NS_PER_S};
-    struct mount_daemon daemon = mount_daemon_open(m);
+    struct mount_daemon daemon = mount_daemon_open(m, u->instance);
     int written = FLUSH_NOT_ASKED, r;
 
     if (!force || daemon.record < 0) /* With --force, the mount is asked briefly, and only if the daemon's outcome may stay unknown. */

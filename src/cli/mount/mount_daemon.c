@@ -71,10 +71,17 @@ static int open_record(const char *pid)
 
 static bool read_record(int fd, struct tercet_record *ret)
 {
-    return fd >= 0 && pread(fd, ret, sizeof(*ret), 0) == sizeof(*ret);
+    *ret = (struct tercet_record){0};
+    return fd >= 0 && pread(fd, ret, sizeof(*ret), 0) >= (ssize_t)offsetof(struct tercet_record, instance);
 }
 
-static struct mount_daemon find_by_record(DIR *proc, const struct mountinfo *m)
+/* An earlier mount with the same device number can still have a daemon, which is flushing. An instance of 0 is unknown. */
+static bool describes(const struct tercet_record *r, const struct mountinfo *m, uint64_t instance)
+{
+    return strncmp(r->dev, m->dev, sizeof(r->dev)) == 0 && (!r->instance || !instance || r->instance == instance);
+}
+
+static struct mount_daemon find_by_record(DIR *proc, const struct mountinfo *m, uint64_t instance)
 {
     struct mount_daemon found = {-1, -1};
     uint64_t newest_ms = 0;
@@ -83,7 +90,7 @@ static struct mount_daemon find_by_record(DIR *proc, const struct mountinfo *m)
         struct mount_daemon d = {.pidfd = open_process(pid), .record = open_record(pid)};
         struct tercet_record r;
 
-        if (read_record(d.record, &r) && strncmp(r.dev, m->dev, sizeof(r.dev)) == 0 && r.mounted_ms > newest_ms) {
+        if (read_record(d.record, &r) && describes(&r, m, instance) && r.mounted_ms > newest_ms) {
             mount_daemon_close(&found);
             found = d;
             newest_ms = r.mounted_ms;
@@ -136,11 +143,36 @@ static bool names_mount(const char *pid, const char *dev)
     return found;
 }
 
-static int find_without_record(DIR *proc, const struct mountinfo *m)
+static bool has_other_record(const char *pid, const struct mountinfo *m, uint64_t instance)
+{
+    struct tercet_record r;
+    int fd = open_record(pid);
+    bool other = read_record(fd, &r) && r.dev[0] && !describes(&r, m, instance);
+
+    close_fd(&fd);
+    return other;
+}
+
+/* Whether the record of @pid, or that of its supervisor, shows that it belongs to another mount. */
+static bool serves_other_mount(const char *pid, const struct mountinfo *m, uint64_t instance)
+{
+    char status[512], parent[16] = "0";
+    const char *at;
+
+    (void)proc_read(pid, "status", status, sizeof(status));
+    at = strstr(status, "\nPPid:");
+    if (at)
+        (void)sscanf(at, "\nPPid: %15[0-9]", parent);
+    return has_other_record(pid, m, instance) || has_other_record(parent, m, instance);
+}
+
+static int find_without_record(DIR *proc, const struct mountinfo *m, uint64_t instance)
 {
     for (const char *pid; (pid = next_process(proc, m->owner));) {
         int connection = connection_of(pid);
 
+        if (serves_other_mount(pid, m, instance))
+            continue;
         if (connection >= 0 ? connection == atoi(strchr(m->dev, ':') + 1) : names_mount(pid, m->dev))
             return open_process(pid);
     }
@@ -162,17 +194,17 @@ static enum daemon_outcome outcome_without_record(int pidfd)
 
 /* ---- any mount ---- */
 
-struct mount_daemon mount_daemon_open(const struct mountinfo *m)
+struct mount_daemon mount_daemon_open(const struct mountinfo *m, uint64_t instance)
 {
     struct mount_daemon d = {-1, -1};
     DIR *proc = opendir("/proc");
 
     if (!proc)
         return d;
-    d = find_by_record(proc, m);
+    d = find_by_record(proc, m, instance);
     rewinddir(proc);
     if (d.record < 0)
-        d.pidfd = find_without_record(proc, m);
+        d.pidfd = find_without_record(proc, m, instance);
     (void)closedir(proc);
     return d;
 }

@@ -14,7 +14,8 @@ struct mount_daemon {
     int record; /* its struct tercet_record, or -1 if it is from a release that has none */
 };
 
-struct mount_daemon mount_daemon_open(const struct mountinfo *m);
+/* @instance is the result of mountinfo_instance() for @m. */
+struct mount_daemon mount_daemon_open(const struct mountinfo *m, uint64_t instance);
 void mount_daemon_close(struct mount_daemon *d);
 
 enum daemon_outcome { DAEMON_SUCCEEDED, DAEMON_FAILED, DAEMON_UNKNOWN };

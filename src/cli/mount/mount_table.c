@@ -54,16 +54,6 @@ static void print_places(FILE *out, unsigned *n, const char *pid, const char *de
         (void)fclose(f);
 }
 
-/* Each FUSE superblock has a directory here, which is removed before its device number is freed. A successor's has a new inode. */
-uint64_t mounts_instance(const char *dev)
-{
-    struct stat st;
-    char path[64];
-
-    (void)snprintf(path, sizeof(path), "/sys/class/bdi/%s", dev);
-    return stat(path, &st) == 0 ? st.st_ino : 0;
-}
-
 char *mounts_elsewhere(const char *dev, uint64_t instance)
 {
     DIR *d = opendir("/proc");
@@ -94,7 +84,7 @@ char *mounts_elsewhere(const char *dev, uint64_t instance)
     if (d)
         (void)closedir(d);
     free(seen);
-    if (n == 0 || mounts_instance(dev) != instance) /* This comes last, because the number can be reused during the search. */
+    if (n == 0 || mountinfo_instance(dev) != instance) /* This comes last, because the number can be reused during the search. */
         free(TAKE(found));
     return found;
 }

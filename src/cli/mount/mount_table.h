@@ -14,11 +14,8 @@
 /* Reads the first @size - 1 bytes of /proc/@pid/@file as a string, and returns its length. */
 size_t proc_read(const char *pid, const char *file, char *buf, size_t size);
 
-/* Identifies the FUSE filesystem that has the device number @dev now, because the kernel reuses the number right after the last
- * unmount. Returns 0 if there is no such filesystem or if sysfs is not mounted. */
-uint64_t mounts_instance(const char *dev);
-/* Lists where that @instance of @dev is still mounted, in any mount namespace: "/mnt/t in process 17 (sleep), ...". Returns NULL if
- * it is mounted nowhere. The caller frees the text. */
+/* Lists where the @instance of @dev (mountinfo_instance()) is still mounted, in any mount namespace: "/mnt/t in process 17 (sleep), ...".
+ * Returns NULL if it is mounted nowhere. The caller frees the text. */
 char *mounts_elsewhere(const char *dev, uint64_t instance);
 /* Finds the Tercet mount on @path, in any spelling, even if it is dead or blocked. Returns 0, -EINVAL if there is none, or -errno. */
 int mounts_find(const char *path, struct mountinfo *ret);

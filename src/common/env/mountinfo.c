@@ -102,3 +102,13 @@ bool mountinfo_of_fd(int fd, struct mountinfo *ret)
         (void)fclose(f);
     return found;
 }
+
+/* Each FUSE superblock has a directory here, which is removed before its device number is freed. A successor's has a new inode. */
+uint64_t mountinfo_instance(const char *dev)
+{
+    struct stat st;
+    char path[64];
+
+    (void)snprintf(path, sizeof(path), "/sys/class/bdi/%s", dev);
+    return stat(path, &st) == 0 ? st.st_ino : 0;
+}

@@ -4,6 +4,7 @@
 
 #include <limits.h>
 #include <stdbool.h>
+#include <stdint.h>
 #include <stdio.h>
 
 struct mountinfo {
@@ -25,3 +26,6 @@ bool mountinfo_next(FILE *f, struct mountinfo *ret);
 bool mountinfo_find(const char *dir, struct mountinfo *ret);
 /* Finds the mount through which @fd was opened. Returns false if it is detached or belongs to another namespace. */
 bool mountinfo_of_fd(int fd, struct mountinfo *ret);
+/* Identifies the FUSE filesystem that has the device number @dev now, because the kernel reuses the number right after the last
+ * unmount. Returns 0 if there is no such filesystem or if sysfs is not mounted. */
+uint64_t mountinfo_instance(const char *dev);

@@ -167,6 +167,26 @@ def dead(c, build):
         assert umount('link', *options) == (0, '') and not m.is_mounted()
 
 
+@suite.case
+def earlier_daemon(c, build, killed):
+    """A daemon that has not finished after its unmount must not be taken for that of the next mount with its device number."""
+    reused = False
+    while not reused:  # Another program can take the number in between.
+        earlier = mount(c, BUILD, 'slash')
+        minor = minor_of(earlier.path)
+        earlier.signal(signal.SIGSTOP)
+        assert LIBC.umount2(earlier.path.encode(), MNT_DETACH) == 0
+        m = mount(c, build, 'slash')
+        reused = minor_of(m.path) == minor
+        if killed:
+            m.kill()
+            wait_until('the connection is closed', lambda: 'not connected' in sh('LC_ALL=C ls slash || true'))
+        assert umount(m.path, env=os.environ if killed else OLD_KERNEL) == (0, '')
+        assert killed or m.proc.poll() == 0
+        earlier.signal(signal.SIGCONT)
+        assert earlier.proc.wait(60) == 0
+
+
 def main():
     need_fuse()
     isolate_mounts()
@@ -181,6 +201,8 @@ def main():
             spellings(c, build, reader, outage)
         bystanders(c, build)
         dead(c, build)
+        for killed in False, True:
+            earlier_daemon(c, build, killed)
         if build == BUILD:
             killed_while_flushing(c)
             reused_device(c, 'fuse.tercet', 'fd={},rootmode=40000,user_id=0,group_id=0')
