@@ -170,10 +170,9 @@ static int find_without_record(DIR *proc, const struct mountinfo *m, uint64_t in
 {
     for (const char *pid; (pid = next_process(proc, m->owner));) {
         int connection = connection_of(pid);
+        bool matches = connection >= 0 ? connection == atoi(strchr(m->dev, ':') + 1) : names_mount(pid, m->dev);
 
-        if (serves_other_mount(pid, m, instance))
-            continue;
-        if (connection >= 0 ? connection == atoi(strchr(m->dev, ':') + 1) : names_mount(pid, m->dev))
+        if (matches && !serves_other_mount(pid, m, instance))
             return open_process(pid);
     }
     return -1;
