@@ -82,6 +82,7 @@ common_sources = files(
   'wire/map_sets.c',
   'wire/classes.c',
   'wire/schema.c',
+  'wire/survival.c',
   'wire/wire.c',
   'wire/wire_decode.c',
   'wire/wire_print.c',

@@ -35,7 +35,7 @@ size_t fuzz_seed(uint64_t n, uint8_t *buf, size_t cap)
 {
     struct map_pg groups[] = {{.epoch = 1, .n = 3, .voters = {1, 2, 3}},
                               {.epoch = 2, .n = 3, .n_next = 3, .voters = {3, 1, 2}, .next = {3, 4, 2}}};
-    struct node_kind kinds[] = {{1, DISK_SSD}, {2, DISK_HDD}};
+    struct node_kind kinds[] = {{1, DISK_SSD, 0}, {2, DISK_HDD, 7}};
     const struct classes c = {
         .items = {{.id = 5, .after_s = 60, .name = "archive"}},
         .layouts = {{.id = 5, .class_id = 5, .changed = 9, .shape = {2, 1, DISK_HDD}, .closed = true, .n_groups = 2, .groups = groups},

@@ -22,6 +22,7 @@ unit_tests = {
   'test-placement': [meta_dep],
   'test-layouts': [meta_dep],
   'test-holders': [meta_dep],
+  'test-survival': [common_dep],
   'test-class-outlook': [meta_dep, admin_dep],
   'test-pace': [storage_dep],
   'test-rights': [common_dep],

@@ -88,7 +88,7 @@ static uint64_t define(struct world *w, const char *name, uint32_t k, struct wir
     OK(APPLY(w, CMD_LEVEL, cmd_level, .level = LEVEL_CLASSES));
     for (uint32_t i = 0; i < set.n; i++) {
         enroll(w, set.items[i], (uint32_t)set.items[i]);
-        kinds[i] = (struct node_kind){set.items[i], DISK_HDD};
+        kinds[i] = (struct node_kind){.store = set.items[i], .kind = DISK_HDD};
     }
     for (uint32_t i = 0; i < n; i++)
         holders[i] = set.items[i % set.n];

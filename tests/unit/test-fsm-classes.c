@@ -64,7 +64,7 @@ static int define_on(enum class_op op, const char *name, struct layout_shape sha
     for (uint32_t i = 0; i < GROUPS * set.n; i++)
         holders[i] = set.items[i % set.n];
     for (uint32_t i = 0; i < NODES; i++)
-        kinds[i] = (struct node_kind){NODES - i, NODES - i <= 3 ? DISK_SSD : DISK_HDD};
+        kinds[i] = (struct node_kind){.store = NODES - i, .kind = NODES - i <= 3 ? DISK_SSD : DISK_HDD};
     return APPLY(CMD_CLASS, cmd_class, .req = req, .has_req = true, .holders = {holders, GROUPS * set.n}, .kinds = {kinds, NODES});
 }
 

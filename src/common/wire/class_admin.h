@@ -27,14 +27,16 @@ enum class_op {
     F(str, into, 5, false) \
     F(ino, ino, 6, false) \
     F(boolean, uncompressed, 7, false) \
-    F(u64, checked_at, 8, false) /* CLASS_RESUME fails with CHANGED if the pause began after this map epoch, unless that is 0. */
+    F(u64, checked_at, 8, false) /* CLASS_RESUME fails with CHANGED if the pause began after this map epoch, unless that is 0. */ \
+    F(u32, accepts, 9, false)    /* CLASS_EDIT lowers the promises of the class to this number minus 1, unless it is 0. */
 WIRE_DECLARE(class_req, CLASS_REQ)
 
 #define CMD_CLASS_FIELDS(F, S, L) \
     S(class_req, req, 1, true) \
     F(u64s, holders, 2, false)    /* the table of a new layout, with k + m nodes for each group */ \
     L(node_kind, kinds, 3, false) /* on which that table is based */ \
-    F(u64, paused_at, 4, false)   /* the pause that CLASS_RESUME ends */
+    F(u64, paused_at, 4, false)   /* the pause that CLASS_RESUME ends */ \
+    S(survival, promised, 5, false) /* by the new layout */
 WIRE_DECLARE(cmd_class, CMD_CLASS_FIELDS)
 
 #define EMPTY_LAYOUT(F, S, L) \
@@ -46,5 +48,6 @@ WIRE_DECLARE(empty_layout, EMPTY_LAYOUT)
 #define CMD_LAYOUTS_FIELDS(F, S, L) \
     L(node_kind, kinds, 1, false) \
     L(empty_layout, empty, 2, false) \
-    F(u64s, takers, 3, false) /* the nodes that may fill the vacancies of groups with fewer than k members (PROTOCOL 23.6) */
+    F(u64s, takers, 3, false) /* the nodes that may fill the vacancies of groups with fewer than k members (PROTOCOL 23.6) */ \
+    L(layout_promise, promises, 4, false) /* that are raised */
 WIRE_DECLARE(cmd_layouts, CMD_LAYOUTS_FIELDS)

@@ -6,12 +6,13 @@
 
 enum { MSG_CLASS_PREVIEW = 65 }; /* of enum msg_type */
 
-/* A node that the layout could use. Its zone and its machine, as the planner sees them, are the index of their first node in the list. */
+/* A node that the layout could use. Its failure domains, as the planner sees them, are the index of their first node in the list. */
 #define CLASS_CANDIDATE(F, S, L) \
     F(u64, store, 1, true) \
     F(u32, zone, 2, false) \
     F(u32, machine, 3, false) \
-    F(u64, disk, 4, false) /* as in its heartbeats */
+    F(u64, disk, 4, false) /* as in its heartbeats */ \
+    F(u32, device, 5, false)
 WIRE_DECLARE(class_candidate, CLASS_CANDIDATE)
 
 /* Errors: INVAL for another operation or an invalid shape, and AGAIN while the leader cannot decide. */
@@ -23,5 +24,7 @@ WIRE_DECLARE(class_candidate, CLASS_CANDIDATE)
     F(u64, usable, 6, false)           /* the bytes of files that fit if the nodes hold nothing else */ \
     L(class_candidate, nodes, 7, false) \
     F(u32, tightest_per_zone, 8, false) /* the limits if capacity did not matter */ \
-    F(u32, tightest_per_machine, 9, false)
+    F(u32, tightest_per_machine, 9, false) \
+    F(u32, per_device, 10, false) /* 0 if there is no limit */ \
+    F(u32, tightest_per_device, 11, false)
 WIRE_DECLARE(class_preview_res, CLASS_PREVIEW_RES)

@@ -83,11 +83,21 @@ const struct layout *layout_of_class(const struct classes *c, uint64_t class_id)
     return NULL;
 }
 
-enum disk_kind classes_kind_of(const struct classes *c, uint64_t store)
+static struct node_kind record_of(const struct classes *c, uint64_t store)
 {
     uint32_t n = c ? c->n_kinds : 0, at = LOWER_BOUND(i, n, c->kinds[i].store < store);
 
-    return at < n && c->kinds[at].store == store ? c->kinds[at].kind : DISK_ANY;
+    return at < n && c->kinds[at].store == store ? c->kinds[at] : (struct node_kind){.kind = DISK_ANY};
+}
+
+enum disk_kind classes_kind_of(const struct classes *c, uint64_t store)
+{
+    return record_of(c, store).kind;
+}
+
+uint64_t classes_device_of(const struct classes *c, uint64_t store)
+{
+    return record_of(c, store).device;
 }
 
 struct classes *classes_free(struct classes *c)
@@ -131,8 +141,8 @@ static uint64_t member_at(const struct map_pg *g, unsigned i)
 
 static struct layout_table layout_head(const struct layout *l)
 {
-    return (struct layout_table){
-        .id = l->id, .class_id = l->class_id, .shape = l->shape, .has_shape = true, .closed = l->closed, .changed = l->changed};
+    return (struct layout_table){.id = l->id, .class_id = l->class_id, .shape = l->shape, .has_shape = true, .closed = l->closed,
+                                 .changed = l->changed, .promised = l->promised, .has_promised = l->has_promised};
 }
 
 void layout_encode(const struct layout *l, struct wire_arena *a, struct layout_table *out)
@@ -214,9 +224,10 @@ static bool group_decode(const struct layout_table *t, size_t *at, struct map_pg
 
 int layout_decode(const struct layout_table *t, struct layout *ret)
 {
-    struct layout l = {.id = t->id, .class_id = t->class_id, .changed = t->changed, .shape = t->shape, .closed = t->closed};
+    struct layout l = {.id = t->id, .class_id = t->class_id, .changed = t->changed, .shape = t->shape, .closed = t->closed,
+                       .promised = t->promised, .has_promised = t->has_promised};
 
-    if (!shape_valid(t->shape) || !t->groups.n)
+    if (!shape_valid(t->shape) || !t->groups.n || !survival_keeps(survival_uniform(t->shape.m), t->promised))
         return -TC_E_BAD_MESSAGE;
     l.groups = tc_malloc(LAYOUT_GROUPS_MAX * sizeof(*l.groups));
     for (size_t at = 0; at < t->groups.n; l.n_groups++) {

@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "common/wire/map.h"
+#include "common/wire/survival.h"
 
 enum {
     CLASSES_MAX = 8,          /* besides the default class */
@@ -42,12 +42,14 @@ WIRE_DECLARE(class_info, CLASS_INFO)
     F(boolean, closed, 4, false) \
     F(u64, changed, 5, true) /* the map epoch of its last change */ \
     F(u64s, nodes, 6, false) /* ascending */ \
-    F(bin, groups, 7, false) /* see DISK_FORMAT.md; a delta omits the table of an unchanged layout */
+    F(bin, groups, 7, false) /* see DISK_FORMAT.md; a delta omits the table of an unchanged layout */ \
+    S(survival, promised, 8, false) /* absent if it has never been recorded */
 WIRE_DECLARE(layout_table, LAYOUT_TABLE)
 
 #define NODE_KIND(F, S, L) \
     F(u64, store, 1, true) \
-    F(u32, kind, 2, false)
+    F(u32, kind, 2, false) \
+    F(u64, device, 3, false) /* as in struct site */
 WIRE_DECLARE(node_kind, NODE_KIND)
 
 /* All lists are in ascending order of their first field. */
@@ -70,7 +72,8 @@ struct storage_class {
 struct layout {
     uint64_t id, class_id, changed;
     struct layout_shape shape;
-    bool closed;
+    struct survival promised; /* Read it with layout_promised(). */
+    bool closed, has_promised;
     uint32_t n_groups;
     struct map_pg *groups; /* Each set has k + m members, in the order of their positions, and the quorums of shape_quorums(). */
 };
@@ -95,6 +98,17 @@ static inline uint32_t shape_width(struct layout_shape s)
 static inline struct replication shape_quorums(struct layout_shape s)
 {
     return (struct replication){.n = shape_width(s), .w = shape_width(s), .r = s.k};
+}
+
+/* What every group is to survive (PROTOCOL 6.14). No layout has ever been accepted unless it survived the loss of one zone. */
+static inline struct survival layout_promised(const struct layout *l)
+{
+    return l->has_promised ? l->promised : survival_uniform(1);
+}
+
+static inline struct layout_promise layout_promise_of(const struct layout *l, struct survival survives)
+{
+    return (struct layout_promise){.id = l->id, .changed = l->changed, .survives = survives, .has_survives = true};
 }
 
 /* A stub records this of the layout that has its bytes. It is never 0, and only says where to look first. */
@@ -128,6 +142,7 @@ static inline uint32_t layout_count(const struct classes *c)
 }
 
 enum disk_kind classes_kind_of(const struct classes *c, uint64_t store);
+uint64_t classes_device_of(const struct classes *c, uint64_t store);
 
 /* Returns NULL. */
 struct classes *classes_free(struct classes *c);

@@ -194,6 +194,8 @@ WIRE_DEFINE(disk_report, DISK_REPORT)
 WIRE_DEFINE(store_beat_req, STORE_BEAT_REQ)
 WIRE_DEFINE(gc_item, GC_ITEM)
 WIRE_DEFINE(store_beat_res, STORE_BEAT_RES)
+WIRE_DEFINE(survival, SURVIVAL)
+WIRE_DEFINE(layout_promise, LAYOUT_PROMISE)
 WIRE_DEFINE(node_admin_req, NODE_ADMIN_REQ)
 WIRE_DEFINE(snapshot_policy, SNAPSHOT_POLICY)
 WIRE_DEFINE(cluster_settings, CLUSTER_SETTINGS)
@@ -604,6 +606,8 @@ static const struct wire_schema *const schemas[] = {
     ANY(store_beat_req),
     ANY(gc_item),
     ANY(store_beat_res),
+    ANY(survival),
+    ANY(layout_promise),
     ANY(node_admin_req),
     ANY(ino_check_req),
     ANY(ino_trim),

@@ -1388,9 +1388,25 @@ enum store_admin {
 /* Repeating it changes nothing. NOENT: no such node (that is not removed yet). QUORUM_LOST: too few others would be
  * left to hold all copies; REPLACE: groups need it. BUSY: REMOVE, and it still holds placement groups; REPLACE, and it is
  * up. AGAIN: REPLACE, and nobody waits for its place. */
+/* Data survives the loss of any so many zones, or machines, or disks (survival.h). */
+#define SURVIVAL(F, S, L) \
+    F(u32, zones, 1, false) \
+    F(u32, machines, 2, false) \
+    F(u32, disks, 3, false)
+WIRE_DECLARE(survival, SURVIVAL)
+
+/* A new promise for a layout (PROTOCOL 6.14). It requires LEVEL_POSIX. */
+#define LAYOUT_PROMISE(F, S, L) \
+    F(u64, id, 1, true) \
+    F(u64, changed, 2, true) /* It is raised only if the layout has not changed since this map epoch. */ \
+    S(survival, survives, 3, true)
+WIRE_DECLARE(layout_promise, LAYOUT_PROMISE)
+
 #define NODE_ADMIN_REQ(F, S, L)                                                                \
     F(u32, node, 1, true)                                                                      \
-    F(u32, admin, 2, true) /* enum store_admin */
+    F(u32, admin, 2, true) /* enum store_admin */                                              \
+    F(u32, accepts, 3, false) /* 1 + the losses that data must still survive if a promise has to be lowered; 0: none may be */ \
+    L(layout_promise, promises, 4, false) /* only in the entry: the lowered promises */
 WIRE_DECLARE(node_admin_req, NODE_ADMIN_REQ)
 
 #define PG_READY(F, S, L)                                                                      \
@@ -1509,7 +1525,8 @@ WIRE_DECLARE(gc_item, GC_ITEM)
     F(boolean, draining, 23, false) /* The node is being drained, so it deletes its former replicas without delay. */ \
     F(boolean, retains, 30, false) /* a shortage could cost trash or scheduled snapshots */    \
     F(boolean, reclaims, 31, false) /* the leader will expire some for a write that waits */ \
-    F(boolean, gc_more, 32, false) /* More trims are waiting, so the node sends its next heartbeat as soon as it has done these. */
+    F(boolean, gc_more, 32, false) /* More trims are waiting, so the node sends its next heartbeat as soon as it has done these. */ \
+    S(survival, promised, 36, false) /* of the placement table (PROTOCOL 6.14) */
 WIRE_DECLARE(store_beat_res, STORE_BEAT_RES)
 
 #define INO_CHECK_REQ(F, S, L)                                                                 \
