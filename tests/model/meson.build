@@ -32,3 +32,7 @@ test('model-retire',
   executable('model-retire', 'retire.c', link_with: explore_lib, include_directories: include_directories('..'),
     dependencies: [storage_dep, xxhash_dep], c_args: ['-Wno-conversion']),
   protocol: 'tap', suite: 'model', timeout: 300, env: fast_malloc_env)
+test('model-promise',
+  executable('model-promise', 'promise.c', link_with: explore_lib, include_directories: include_directories('..'),
+    dependencies: [common_dep, xxhash_dep], c_args: ['-Wno-conversion']),
+  protocol: 'tap', suite: 'model', timeout: 300, env: fast_malloc_env)
