@@ -19,7 +19,7 @@ ALLOWED: dict[str, list[str]] = {
     'They store or send the table. Layouts have an encoding of their own.': [
         'common/wire/map.c map_apply map_to_msg', 'meta/fsm/fsm_cluster.c map_groups fsm_map_without_classes', 'meta/fsm/fsm_pg_rows.c'],
     'The planner gets one table at a time, which may be that of a layout.': [
-        'meta/fsm/placement*.c', 'meta/server/server_placement.c table_take plan_take plan_make'],
+        'meta/fsm/placement*.c', 'meta/server/server_placement.c table_take plan_take', 'meta/nodes/server_table_plans.c table_task'],
     'They read, write or reconcile the replicas of chunks.': [
         'client/quorum/*', 'admin/replica_walk.c', 'meta/jobs/round.c', 'meta/clients/server_clients.c holds_chunk_of',
         'meta/server/server_recovery.c reconcile_window', 'meta/nodes/server_salvage.c survey',

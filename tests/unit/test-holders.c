@@ -26,6 +26,7 @@ static struct placement_store nodes[NODES_MAX]; /* The ID of a node is its index
 static uint32_t machine_of[NODES_MAX], zone_of[MACHINES_MAX], n_nodes, n_machines, n_racks, width, parity, history;
 static uint32_t moved; /* positions that have got another holder */
 static struct map_pg groups[GROUPS];
+static struct survival promised;
 static uint8_t why[GROUPS];
 static uint64_t former[GROUPS], random_state;
 
@@ -61,6 +62,7 @@ static void begin(uint32_t k, uint32_t m)
     width = k + m;
     parity = m;
     n_nodes = n_machines = n_racks = 0;
+    promised = survival_uniform(0);
     memset(former, 0, sizeof(former));
 }
 
@@ -69,7 +71,8 @@ static void begin(uint32_t k, uint32_t m)
 static struct placement_task task(void)
 {
     return (struct placement_task){.stores = nodes, .n_stores = n_nodes, .n = width, .quorum = width - parity, .parity = parity,
-                                   .pgs = groups, .pg_count = GROUPS, .why = why, .former = former, .moving_max = 512};
+                                   .pgs = groups, .pg_count = GROUPS, .why = why, .former = former, .moving_max = 512,
+                                   .promised = promised};
 }
 
 static void check_set(const struct map_pg *g, const uint64_t *set)
@@ -401,6 +404,43 @@ START_TEST(small_sixth_machine_adds_capacity)
 }
 END_TEST
 
+/* Without the promise, the groups would use the new disk by putting two holders on its machine. */
+START_TEST(new_disk_keeps_the_promise)
+{
+    add_sixth_machine(1000);
+    promised = survival_uniform(2);
+    add_node(0, 1000);
+    settle();
+    (void)capacity_within((struct limits){1, 1});
+    promised = survival_uniform(1);
+    settle();
+    ck_assert_double_gt(capacity_within((struct limits){2, 2}), 2100.0 * GIB);
+}
+END_TEST
+
+/* Each of three machines has two pairs of disks, and each pair has a fast device. */
+START_TEST(shared_devices_are_kept_apart)
+{
+    begin(4, 2);
+    for (uint32_t i = 0; i < 12; i++)
+        add_node(i / 4, 1000);
+    first_table();
+    for (uint32_t i = 0; i < 12; i++)
+        nodes[i].device = 1 + i % 2;
+    if (_i)
+        first_table();
+    settle();
+    ck_assert_double_gt(capacity_within((struct limits){2, 2}), 1940.0 * GIB);
+    for (const struct map_pg *g = groups; g < groups + GROUPS; g++) {
+        uint32_t devices = 0;
+
+        for (uint32_t i = 0; i < width; i++)
+            devices |= 1U << (machine_of[g->voters[i] - 1] * 2 + nodes[g->voters[i] - 1].device);
+        EXPECT(__builtin_popcount(devices) == 6);
+    }
+}
+END_TEST
+
 /* Returns the fraction of the data that moves when the sixth machine's disks change to @gib. */
 static double drift_to(uint64_t gib)
 {
@@ -460,6 +500,8 @@ int main(void)
     tcase_add_test(tc, new_disk_keeps_replicas_apart);
     tcase_add_test(tc, six_machines_survive_two);
     tcase_add_test(tc, small_sixth_machine_adds_capacity);
+    tcase_add_test(tc, new_disk_keeps_the_promise);
+    tcase_add_loop_test(tc, shared_devices_are_kept_apart, 0, 2);
     tcase_add_test(tc, drifting_weights_move_little);
     tcase_add_test(tc, new_holder_keeps_its_position);
     suite_add_tcase(suite, tc);

@@ -183,7 +183,10 @@
     X(HOLDER_GAP, "23.8: a holder that may lack rows says so, and lists the others (off: it does neither)") \
     X(POSITION_KEY, "23.8: a fragment counts only at its own position (off: at any)") \
     X(MOVE_FIRST, "23.8: a former holder waits until the group is stable without it (off: it deletes as soon as it is leaving)") \
-    X(SPREAD_FIRST, "23.8: a former holder waits while a zone has more than m members of the group (off: it does not)") \
+    X(SPREAD_FIRST, "6.14: a former holder or replica waits while its group survives less than promised (off: it does not)") \
+    X(MOVES_KEEP_PROMISE, "6.14: no move makes a group survive less than promised (off: the least crowded node takes it)") \
+    X(DRAINS_KEEP_PROMISE, "6.14: a drain that lowers a promise needs a confirmation (off: enough nodes suffice)") \
+    X(STRIPES_KEEP_PROMISE, "6.14: a stripe replaces other copies only if it survives what is promised (off: if it is complete)") \
     X(ASK_SUCCESSOR, "23.8: a former holder deletes a fragment when its successor has confirmed it (off: without asking)") \
     X(EVERY_BLOCK, "23.9: a stripe is dropped when all its blocks are replaced or dead (off: when one is)") \
     X(REPLACE_FIRST, "23.9: only a complete stripe replaces a block (off: a planned one does)") \

@@ -113,7 +113,7 @@ STATUS_DECLARE(status_node_disk, STATUS_NODE_DISK)
     F(OPTIONAL, list, disks, status_node_disk) F(OPTIONAL, text, kind) F(OPTIONAL, u64, holder_groups) \
     F(ALWAYS, state, admin, admin_state) F(ALWAYS, u64, pgs) F(ALWAYS, u64, leaving) F(ALWAYS, u64, coming) F(ALWAYS, u64, share) \
     F(OPTIONAL, object, drain, status_drain) F(ALWAYS, flag, reached) F(ALWAYS, u64, mute_to) F(OPTIONAL, u64, kept_chunks) \
-    F(OPTIONAL, u64, usable) F(OPTIONAL, flag, crowded) F(OPTIONAL, u64, fragment_bytes)
+    F(OPTIONAL, u64, usable) F(OPTIONAL, flag, crowded) F(OPTIONAL, u64, fragment_bytes) F(OPTIONAL, hex, shared_device)
 STATUS_DECLARE(status_node, STATUS_NODE)
 
 /* ---- placement and capacity ---- */
@@ -126,7 +126,12 @@ STATUS_DECLARE(status_pg_counts, STATUS_PG_COUNTS)
 #define STATUS_PG(F) F(ALWAYS, u32, pg) F(ALWAYS, u64, epoch) F(ALWAYS, texts, voters) F(ALWAYS, flag, moving)
 STATUS_DECLARE(status_pg, STATUS_PG)
 
-#define STATUS_PLACEMENT(F) F(ALWAYS, flag, idle) F(ALWAYS, u64, waiting) F(ALWAYS, u64, stuck) F(ALWAYS, u64, stalled)
+#define STATUS_SURVIVAL(F) F(ALWAYS, u32, zones) F(ALWAYS, u32, machines) F(ALWAYS, u32, disks)
+STATUS_DECLARE(status_survival, STATUS_SURVIVAL)
+
+#define STATUS_PLACEMENT(F) \
+    F(ALWAYS, flag, idle) F(ALWAYS, u64, waiting) F(ALWAYS, u64, stuck) F(ALWAYS, u64, stalled) \
+    F(OPTIONAL, u64, withheld) F(OPTIONAL, flag, spilling)
 STATUS_DECLARE(status_placement, STATUS_PLACEMENT)
 
 /* The nodes that hold the replicas of some placement groups, where 0 is a missing replica. */
@@ -142,13 +147,14 @@ struct status_set {
 /* `disks` is absent if any kind will do, and `name`, which is that of its class, if that was removed. */
 #define STATUS_LAYOUT(F) \
     F(ALWAYS, u64, id) F(OPTIONAL, text, name) F(ALWAYS, u32, k) F(ALWAYS, u32, m) F(OPTIONAL, text, disks) F(ALWAYS, flag, closed) \
-    F(OPTIONAL, u64, logical) F(OPTIONAL, u64, stored)
+    F(OPTIONAL, u64, logical) F(OPTIONAL, u64, stored) \
+    F(OPTIONAL, object, promised, status_survival) F(OPTIONAL, object, survives, status_survival)
 STATUS_DECLARE(status_layout, STATUS_LAYOUT)
 
 #define CLASS_WAITS(W) \
     W(CLASS_WAIT_NOT_IDLE, "not_idle") W(CLASS_WAIT_SCANNING, "scanning") W(CLASS_WAIT_NODE_DOWN, "node_down") \
     W(CLASS_WAIT_HOLDER_DOWN, "holder_down") W(CLASS_WAIT_HOLDERS_FULL, "holders_full") W(CLASS_WAIT_TRANSITION, "transition") \
-    W(CLASS_WAIT_PAUSED, "paused") W(CLASS_WAIT_ERRORS, "errors")
+    W(CLASS_WAIT_PAUSED, "paused") W(CLASS_WAIT_ERRORS, "errors") W(CLASS_WAIT_CROWDED, "crowded")
 STATUS_ENUM(class_wait, CLASS_WAIT_UNKNOWN, CLASS_WAITS)
 
 /*
@@ -450,6 +456,16 @@ static inline bool status_lacks_database(const struct meta_status *status)
 static inline bool status_is_blank(const struct meta_status *status)
 {
     return status->has.formatted && !status->formatted;
+}
+
+static inline struct survival survival_from_status(const struct status_survival *from)
+{
+    return (struct survival){.zones = from->zones, .machines = from->machines, .disks = from->disks};
+}
+
+static inline struct status_survival survival_to_status(struct survival from)
+{
+    return (struct status_survival){.present = true, .zones = from.zones, .machines = from.machines, .disks = from.disks};
 }
 
 static inline bool node_has_flag(const struct status_node *n, enum node_flag flag)

@@ -36,6 +36,8 @@ uint64_t class_dir_next(struct fsm *f, uint64_t after);
 int fsm_class_check(const struct fsm *f, const struct class_req *req);
 int op_class(struct fsm *f, const struct cmd_class *cmd);
 int op_layouts(struct fsm *f, const struct cmd_layouts *cmd);
+/* Lowers the promise of the layout @id, if there is one, so that it is at most @most. */
+void layout_lower_promise(struct fsm *f, uint64_t id, struct survival most);
 /* Returns a layout that has as many parity fragments as @replicas or more, or NULL. */
 const struct layout *fsm_layout_exceeding(const struct fsm *f, uint32_t replicas);
 /*
@@ -79,6 +81,8 @@ struct placement_store;
 
 /* The kind that the node has last reported to this leader, or else the recorded one. */
 enum disk_kind node_disk_kind(struct meta_server *s, uint64_t store);
+/* What the map should say about the node. */
+struct node_kind node_record(struct meta_server *s, uint64_t store);
 /* Changes the roles of the @n nodes for a table whose groups have @width members on @disks. */
 void layout_restrict(struct meta_server *s, struct placement_store *nodes, uint32_t n, uint32_t disks, uint32_t width);
 /* The kind to which the placement table is restricted. */

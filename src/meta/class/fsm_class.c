@@ -74,10 +74,12 @@ int fsm_class_check(const struct fsm *f, const struct class_req *req)
 static void kinds_record(struct fsm *f, const struct node_kind *kinds, uint32_t n)
 {
     for (const struct node_kind *k = kinds; n > 0; k++, n--) {
+        const uint64_t device = fsm_level(f) >= LEVEL_POSIX ? k->device : 0;
         struct classes *c;
         uint32_t at;
 
-        if (!store_find(f, k->store) || k->kind >= DISK_KINDS || classes_kind_of(f->classes, k->store) == k->kind)
+        if (!store_find(f, k->store) || k->kind >= DISK_KINDS ||
+            (classes_kind_of(f->classes, k->store) == k->kind && classes_device_of(f->classes, k->store) == device))
             continue;
         c = classes_change(f);
         at = LOWER_BOUND(i, c->n_kinds, c->kinds[i].store < k->store);
@@ -85,7 +87,7 @@ static void kinds_record(struct fsm *f, const struct node_kind *kinds, uint32_t 
             c->kinds = tc_realloc(c->kinds, (c->n_kinds + 1) * sizeof(*c->kinds));
             memmove(&c->kinds[at + 1], &c->kinds[at], (c->n_kinds++ - at) * sizeof(*c->kinds));
         }
-        c->kinds[at] = *k;
+        c->kinds[at] = (struct node_kind){.store = k->store, .kind = k->kind, .device = device};
     }
 }
 
@@ -125,6 +127,29 @@ const struct layout *fsm_layout_exceeding(const struct fsm *f, uint32_t replicas
     return NULL;
 }
 
+static void promise_record(const struct fsm *f, struct layout *l, struct survival promised)
+{
+    l->has_promised = fsm_level(f) >= LEVEL_POSIX;
+    if (l->has_promised)
+        l->promised = survival_min(promised, survival_uniform(l->shape.m));
+}
+
+void layout_lower_promise(struct fsm *f, uint64_t id, struct survival most)
+{
+    const struct layout *l = layout_by_id(f->classes, id);
+
+    if (l && fsm_level(f) >= LEVEL_POSIX && !survival_keeps(most, layout_promised(l)))
+        promise_record(f, layout_change(f, id), survival_min(layout_promised(l), most));
+}
+
+static void layout_raise_promise(struct fsm *f, const struct layout_promise *p)
+{
+    const struct layout *l = layout_by_id(f->classes, p->id);
+
+    if (l && fsm_level(f) >= LEVEL_POSIX && l->changed == p->changed)
+        promise_record(f, layout_change(f, p->id), survival_max(layout_promised(l), p->survives));
+}
+
 /* Makes the first table from the entry. AGAIN: the cluster has changed since that was planned. */
 static int layout_make(const struct fsm *f, const struct cmd_class *cmd, struct layout *ret)
 {
@@ -150,6 +175,8 @@ static int layout_make(const struct fsm *f, const struct cmd_class *cmd, struct 
             return -TC_E_INVAL;
         }
     }
+    if (cmd->has_promised)
+        promise_record(f, &l, cmd->promised);
     *ret = l;
     return 0;
 }
@@ -179,6 +206,8 @@ int op_layouts(struct fsm *f, const struct cmd_layouts *cmd)
     if (!f->classes)
         return -TC_E_INVAL;
     kinds_record(f, cmd->kinds.items, cmd->kinds.n);
+    for (uint32_t i = 0; i < cmd->promises.n; i++)
+        layout_raise_promise(f, &cmd->promises.items[i]);
     if (cmd->takers.n)
         vacancies_fill(f, cmd->takers);
     for (uint32_t i = 0; i < cmd->empty.n; i++) {
@@ -243,6 +272,10 @@ static int class_define(struct fsm *f, uint64_t id, const struct cmd_class *cmd,
 
         c->after_s = cmd->req.after_s;
         c->uncompressed = cmd->req.uncompressed;
+        for (uint32_t i = 0; cmd->req.accepts && i < f->classes->n_layouts; i++) {
+            if (f->classes->layouts[i].class_id == id)
+                layout_lower_promise(f, f->classes->layouts[i].id, survival_uniform(cmd->req.accepts - 1));
+        }
     }
     kinds_record(f, cmd->kinds.items, cmd->kinds.n);
     return 0;

@@ -27,18 +27,22 @@ static void command_applied(struct meta_server *s, int status TC_UNUSED)
 }
 
 /* Unless this fails, @waiter is answered when the entry has been applied. The leader's own commands have no peer. */
-static int command_propose(struct meta_server *s, struct waiter waiter, const struct class_req *req, struct wire_u64s holders)
+static int command_propose(struct meta_server *s, struct waiter waiter, const struct class_req *req, const struct plan_job *layout)
 {
-    struct cmd_class cmd = {.req = *req, .has_req = true, .holders = holders};
+    struct cmd_class cmd = {.req = *req, .has_req = true, .has_promised = layout != NULL};
     const struct fsm_store *st = fsm_stores(s->fsm, &cmd.kinds.n);
     struct proposal *turn = &s->lead->pg_update;
     int r;
 
+    if (layout) {
+        cmd.holders = (struct wire_u64s){layout->voters, layout->task.pg_count * layout->task.n};
+        cmd.promised = layout->plan.promised;
+    }
     if (req->op == CLASS_RESUME)
         cmd.paused_at = fsm_classes(s->fsm)->paused_at;
     cmd.kinds.items = tc_calloc(cmd.kinds.n, sizeof(*cmd.kinds.items));
     for (uint32_t i = 0; i < cmd.kinds.n; i++)
-        cmd.kinds.items[i] = (struct node_kind){st[i].store, node_disk_kind(s, st[i].store)};
+        cmd.kinds.items[i] = node_record(s, st[i].store);
     r = proposal_submit(s, turn, CMD_CLASS, &cmd_class_schema, &cmd, command_applied);
     free(cmd.kinds.items);
     if (r == 0 && waiter.peer) {
@@ -51,8 +55,7 @@ static int command_propose(struct meta_server *s, struct waiter waiter, const st
 static void table_planned(struct meta_server *s, const struct plan_job *job)
 {
     struct class_command *c = TAKE(s->lead->class_command);
-    const struct wire_u64s holders = {job->voters, job->task.pg_count * job->task.n};
-    int r = job->voters ? command_propose(s, c->waiter, &c->req, holders) : -TC_E_QUORUM_LOST;
+    int r = job->voters ? command_propose(s, c->waiter, &c->req, job) : -TC_E_QUORUM_LOST;
 
     if (r < 0 && c->waiter.peer)
         server_reply(s, c->waiter.peer, c->waiter.id, MSG_CLASS, r, NULL, NULL);
@@ -96,21 +99,19 @@ static struct placement_store *candidates(struct meta_server *s, uint32_t disks,
     return nodes;
 }
 
-/* Whether a group of @width can have at most @per_zone members in each zone. */
-static bool zones_suffice(const struct placement_store *nodes, uint32_t n, uint32_t width, uint32_t per_zone)
+/* Whether a group of @width, of which @needed must remain, can survive the loss of so many @zones. */
+static bool zones_suffice(const struct placement_store *nodes, uint32_t n, uint32_t width, uint32_t needed, uint32_t zones)
 {
-    const struct placement_store *chosen[PG_VOTERS_MAX];
-    uint32_t n_chosen = 0;
+    struct placement_seat *seats = placement_seats(nodes, n, 1);
+    struct domains *labels = tc_calloc(n + 1, sizeof(*labels));
+    bool suffice;
 
-    for (uint32_t i = 0; i < n && n_chosen < width; i++) {
-        uint32_t beside = 0;
-
-        for (uint32_t k = 0; k < n_chosen; k++)
-            beside += placement_overlap(chosen[k], &nodes[i]) > 0;
-        if (beside < per_zone)
-            chosen[n_chosen++] = &nodes[i];
-    }
-    return n_chosen == width;
+    for (uint32_t i = 0; i < n; i++)
+        labels[i] = seat_domains(&seats[i]);
+    suffice = n >= width && survival_best(labels, n, width, needed).zones >= zones;
+    free(labels);
+    free(seats);
+    return suffice;
 }
 
 /* Older nodes cannot register once there is a class, so before the first one every node must have shown that it is new enough. */
@@ -157,9 +158,9 @@ static int nodes_refusal(struct meta_server *s, const struct class_req *req, boo
         return req->checked_at && fsm_classes(s->fsm)->paused_at > req->checked_at ? -TC_E_CHANGED : resume_refusal(s);
     if (req->op == CLASS_REMOVE && !class_by_name(fsm_classes(s->fsm), req->into))
         return removal_refusal(s, class_by_name(fsm_classes(s->fsm), req->name)->id);
-    if (new_layout && !zones_suffice(nodes, n, shape_width(req->shape), req->shape.m))
+    if (new_layout && !zones_suffice(nodes, n, shape_width(req->shape), req->shape.k, 1))
         return -TC_E_QUORUM_LOST;
-    return restricts && !zones_suffice(nodes, n, fsm_genesis(s->fsm)->n, 1) ? -TC_E_QUORUM_LOST : 0;
+    return restricts && !zones_suffice(nodes, n, fsm_genesis(s->fsm)->n, 1, fsm_genesis(s->fsm)->n - 1) ? -TC_E_QUORUM_LOST : 0;
 }
 
 /* The level is raised last, so that a refused command leaves the way back to the previous release open. */
@@ -175,11 +176,11 @@ static int command_start(struct meta_server *s, const struct request *q, bool ne
     nodes = candidates(s, req->shape.disks, &n);
     r = nodes_refusal(s, req, new_layout, nodes, n);
     if (r == 0)
-        r = level_ask(s, LEVEL_CLASSES);
+        r = level_ask(s, req->accepts ? LEVEL_POSIX : LEVEL_CLASSES);
     if (r == 0 && new_layout)
         table_plan(s, q, nodes, n);
     else if (r == 0)
-        r = command_propose(s, (struct waiter){q->peer, q->id}, req, (struct wire_u64s){0});
+        r = command_propose(s, (struct waiter){q->peer, q->id}, req, NULL);
     free(nodes);
     return r;
 }
@@ -234,11 +235,13 @@ static void preview_layout(struct meta_server *s, struct layout_shape shape, con
         const uint64_t size = measured[placement_find(measured, all, nodes[i].store)].capacity;
 
         out->nodes.items[i] = (struct class_candidate){.store = nodes[i].store, .zone = seats[i].zone, .machine = seats[i].machine,
-                                                       .disk = store_find_health(s, nodes[i].store)->disk};
+                                                       .disk = store_find_health(s, nodes[i].store)->disk, .device = seats[i].disk};
         usable = MIN(usable, (double)(placement_weight(size) << 20) * shape.k / seats[i].share);
     }
     out->per_zone = limits.zone;
     out->per_machine = limits.machine;
+    out->per_device = limits.disk;
+    out->tightest_per_device = tightest.disk;
     out->tightest_per_zone = tightest.zone;
     out->tightest_per_machine = tightest.machine;
     out->usable = limits.zone ? (uint64_t)usable : 0;

@@ -4,6 +4,7 @@
 #include "common/wire/map_work.h"
 #include "meta/class/class_restore.h"
 #include "meta/fsm/placement.h"
+#include "meta/nodes/server_shared_devices.h"
 #include "meta/server/server_internal.h"
 
 /* Returns NULL if the node has not reported in this term. What it said in an earlier one may have been superseded. */
@@ -19,6 +20,12 @@ enum disk_kind node_disk_kind(struct meta_server *s, uint64_t store)
     const struct meta_store *h = heard(s, store);
 
     return h && h->disk_kind != DISK_ANY ? h->disk_kind : classes_kind_of(fsm_classes(s->fsm), store);
+}
+
+struct node_kind node_record(struct meta_server *s, uint64_t store)
+{
+    return (struct node_kind){.store = store, .kind = node_disk_kind(s, store),
+                              .device = fsm_level(s->fsm) >= LEVEL_POSIX ? node_shared_device(s, store) : 0};
 }
 
 uint32_t default_disks(struct meta_server *s)
@@ -41,6 +48,7 @@ void layout_restrict(struct meta_server *s, struct placement_store *nodes, uint3
     for (uint32_t i = 0; i < n; i++) {
         const enum disk_kind kind = node_disk_kind(s, nodes[i].store);
 
+        nodes[i].foreign = kind != disks && (nodes[i].role != PLACEMENT_OUT || nodes[i].lost);
         if (kind != disks && nodes[i].role != PLACEMENT_OUT)
             nodes[i].role = fitting < width || (kind == DISK_ANY && !heard(s, nodes[i].store)) ? PLACEMENT_KEEP : PLACEMENT_OUT;
     }
@@ -184,8 +192,10 @@ void layouts_tick(struct meta_server *s)
         return;
     cmd.kinds.items = tc_calloc(n, sizeof(*cmd.kinds.items));
     for (uint32_t i = 0; i < n; i++) {
-        if (node_disk_kind(s, st[i].store) != classes_kind_of(c, st[i].store))
-            cmd.kinds.items[cmd.kinds.n++] = (struct node_kind){st[i].store, node_disk_kind(s, st[i].store)};
+        const struct node_kind record = node_record(s, st[i].store);
+
+        if (record.kind != classes_kind_of(c, st[i].store) || record.device != classes_device_of(c, st[i].store))
+            cmd.kinds.items[cmd.kinds.n++] = record;
     }
     for (const struct layout *l = c->layouts; l < c->layouts + c->n_layouts; l++) {
         if (l->closed && !c->paused && is_empty(s, l))

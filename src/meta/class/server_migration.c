@@ -9,6 +9,7 @@
 #include "meta/class/class.h"
 #include "meta/fsm/placement_space.h"
 #include "meta/nodes/server_capacity.h"
+#include "meta/nodes/server_promises.h"
 
 #define RATE_WINDOW_S 10.0
 #define QUIET_NS (30 * NS_PER_S) /* A layout that has not grown for so long has the rate 0. */
@@ -250,7 +251,7 @@ static void add_backlog(struct meta_server *s, const struct space *space, struct
 static struct status_class class_figures(struct meta_server *s, const struct space *space, const struct layout *open)
 {
     const struct classes *all = fsm_classes(s->fsm);
-    const struct layout_space fits = capacity_of_layout(s, space, open->shape);
+    const struct layout_space fits = capacity_of_layout(s, space, open);
     struct status_class c = {.id = open->class_id, .usable = fits.usable, .free = fits.free, .stranded = fits.stranded, .settled = true};
     struct layout_sum sum = sum_layout(s, open->id);
     double recoding = 0;
@@ -359,6 +360,8 @@ static void add_class(struct meta_server *s, const struct space *space, const st
     c.disks = l->shape.disks == DISK_ANY ? NULL : disk_kind_name(l->shape.disks);
     c.compress = !of->uncompressed;
     STATUS_SET(&c, after_s, of->after_s);
+    if (layout_is_crowded(s, l) && (c.waits & STATUS_BIT(CLASS_WAIT_ERRORS)))
+        c.waits = (c.waits & ~STATUS_BIT(CLASS_WAIT_ERRORS)) | STATUS_BIT(CLASS_WAIT_CROWDED);
     explain_waits(d, l->shape.disks, &c);
     c.has.logical = c.has.stored = c.has.recoding = complete;
     if (!complete)

@@ -411,9 +411,11 @@ int op_store_admin(struct fsm *f, const struct node_admin_req *cmd)
         return -TC_E_INVAL;
     if ((cmd->admin == STORE_DRAIN || cmd->admin == STORE_REMOVE) && !others_suffice(f, st))
         return -TC_E_QUORUM_LOST;
+    if (cmd->admin == STORE_REMOVE && fsm_store_holds_groups(f, st->store))
+        return -TC_E_BUSY;
+    for (uint32_t i = 0; i < cmd->promises.n; i++)
+        layout_lower_promise(f, cmd->promises.items[i].id, cmd->promises.items[i].survives);
     if (cmd->admin == STORE_REMOVE) {
-        if (fsm_store_holds_groups(f, st->store))
-            return -TC_E_BUSY;
         st->state = STORE_REPLACED;
         map_touch(f);
         effect_add(f, FSM_STORE_CHANGED, 0, st->store);

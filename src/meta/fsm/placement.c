@@ -2,15 +2,11 @@
 /* Makes a first table. Each place of each group goes to the least loaded node among those that overlap least with the group so far. */
 #include "meta/fsm/placement_int.h"
 
-#include <string.h>
-
-#include "common/env/resolver.h"
-
 uint32_t placement_overlap(const struct placement_store *a, const struct placement_store *b)
 {
-    if (!a->zone || !b->zone || !a->zone[0] || strcmp(a->zone, b->zone) != 0)
-        return 0;
-    return a->endpoint && b->endpoint && endpoint_same_host(a->endpoint, b->endpoint) ? PLACEMENT_SAME_MACHINE : PLACEMENT_SAME_ZONE;
+    const unsigned levels = sites_shared(placement_site(a), placement_site(b));
+
+    return levels > DOMAIN_MACHINE ? PLACEMENT_SAME_MACHINE : levels > DOMAIN_ZONE ? PLACEMENT_SAME_ZONE : 0;
 }
 
 uint64_t placement_weight(uint64_t capacity)

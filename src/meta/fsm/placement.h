@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "common/wire/map.h"
+#include "common/wire/survival.h"
 
 enum placement_role {
     PLACEMENT_LIVE, /* holds copies and may get more */
@@ -22,7 +22,15 @@ struct placement_store {
     enum placement_role role;
     bool alive;   /* it answers: a copy there is one to copy from ... */
     bool failing; /* ... but not for long: what it holds does not wait for its turn */
+    bool lost;    /* It is PLACEMENT_OUT because it has failed, and not because an operator has given it up. */
+    bool foreign; /* It has another kind of disk than the table uses. */
+    uint64_t device; /* as in struct site */
 };
+
+static inline struct site placement_site(const struct placement_store *node)
+{
+    return (struct site){node->zone, node->endpoint, node->device};
+}
 
 /* The index of @store in @stores, which are in ascending order, or UINT32_MAX. */
 static inline uint32_t placement_find(const struct placement_store *stores, uint32_t n_stores, uint64_t store)
@@ -55,7 +63,13 @@ struct placement_seat {
     uint32_t groups;  /* that it holds once all planned moves are complete */
     uint32_t zone;    /* the first seat of its zone */
     uint32_t machine; /* the first seat of its machine in that zone */
+    uint32_t disk;    /* the first seat of that machine with which it shares a device */
 };
+
+static inline struct domains seat_domains(const struct placement_seat *seat)
+{
+    return (struct domains){{[DOMAIN_ZONE] = seat->zone, [DOMAIN_MACHINE] = seat->machine, [DOMAIN_DISK] = seat->disk}};
+}
 
 /* Returns a seat for each of @stores, with the shares that give the most capacity at @n replicas. The caller frees the array. */
 struct placement_seat *placement_seats(const struct placement_store *stores, uint32_t n_stores, uint32_t n);
@@ -63,10 +77,18 @@ struct placement_seat *placement_seats(const struct placement_store *stores, uin
 /* The bytes of files that fit at @n replicas if every node holds its share, or 0 if fewer than @n nodes are not PLACEMENT_OUT. */
 uint64_t placement_capacity(const struct placement_store *stores, uint32_t n_stores, uint32_t n);
 
-/* The most members that a holder group should have in one zone, and on one machine (PROTOCOL 23.4). */
+/* The most members that a holder group should have in one zone, on one machine and on one device (PROTOCOL 23.4). */
 struct placement_limits {
-    uint32_t zone, machine;
+    uint32_t zone, machine, disk;
 };
+
+/* What every group within @limits survives. */
+static inline struct survival placement_limits_survive(struct placement_limits limits, uint32_t parity)
+{
+    if (!limits.zone)
+        return survival_uniform(0);
+    return (struct survival){.zones = parity / limits.zone, .machines = parity / limits.machine, .disks = parity / limits.disk};
+}
 
 /* Why a group is in transition. What a leader before this one began is UNKNOWN and is left to end. */
 enum placement_reason { PLACEMENT_UNKNOWN, PLACEMENT_REPAIR, PLACEMENT_BALANCE };
@@ -87,6 +109,7 @@ struct placement_task {
     uint32_t moving_max;    /* groups that nothing endangers move so many at once */
     bool spread;            /* an undersized group grows only into zones that it does not use yet */
     uint32_t parity;        /* m if these are the holder groups of a layout, whose members keep their positions; otherwise 0 */
+    struct survival promised; /* by that layout. The placement table promises the best that its nodes allow. */
     uint64_t layout;        /* for the caller */
 };
 
@@ -105,6 +128,14 @@ struct placement_seat *placement_holder_seats(const struct placement_task *t, st
  */
 TC_MUST_CHECK int placement_compute(const struct placement_task *t, uint64_t *ret_voters);
 
+/* Returns for each node whether it is in the C1 of some group. The caller frees the array. */
+bool *placement_members(const struct placement_task *t);
+/*
+ * What the groups could survive on the nodes that are to stay in the table, even those that are full or down. @with_leaving adds the
+ * @members that are up but have been given up.
+ */
+struct survival placement_best(const struct placement_task *t, const struct placement_seat *seats, const bool *members, bool with_leaving);
+
 struct placement_move {
     uint32_t pg;
     uint8_t reason;
@@ -119,7 +150,14 @@ struct placement_plan {
     uint32_t stalled; /* those of them that wait for space on a new replica; they also count as stuck */
     uint32_t waiting; /* groups whose turn has not come, about */
     uint32_t stuck;   /* groups that should lose a store, but there is no other for it, or no quorum to copy */
+    uint32_t withheld; /* those of them that could move, but would then survive less than promised */
     uint64_t *quota;  /* of each store: groups that are its share */
+    struct survival promised;
+    bool has_foreign; /* Some member of the placement table has the wrong kind of disk. */
+    /* These are for a layout. */
+    struct survival survives; /* what all its sets do if their members are intact */
+    struct survival offered;  /* what its limits would guarantee */
+    bool blocked;             /* Some group cannot take any stripe that keeps the promise. */
 };
 
 /*
@@ -128,7 +166,8 @@ struct placement_plan {
  * the next class only when they have them; drained stores are emptied; zones are mended; then loads are balanced. Stores
  * that hold a group and are not OUT keep it but for balance. An undersized group takes as many spares as there are, even if that does not
  * complete it. A group with an outdated C1 moves to a set of n at the pace of a drain. A group that is being narrowed is left to it for as
- * long as that is useful, and then grows as an undersized one does. The same input gives the same output.
+ * long as that is useful, and then grows as an undersized one does. No move makes a group survive less than the promise, or than it does
+ * now if that is less (PROTOCOL 6.14). The same input gives the same output.
  */
 void placement_plan(const struct placement_task *t, struct placement_plan *ret_plan);
 void placement_plan_fini(struct placement_plan *p);

@@ -16,6 +16,15 @@ static bool can_give(const struct planner *p, uint32_t seat)
     return role_of(p, seat) == PLACEMENT_LIVE || role_of(p, seat) == PLACEMENT_FULL;
 }
 
+static bool may_shift(const struct planner *p, uint32_t pg, uint32_t place, uint32_t seat)
+{
+    uint32_t to[PG_VOTERS_MAX];
+
+    memcpy(to, &p->target[(size_t)pg * p->t->n], p->t->n * sizeof(*to));
+    to[place] = seat;
+    return planner_keeps_promise(p, pg, to);
+}
+
 static void shift(struct planner *p, uint32_t pg, uint32_t place, uint32_t seat)
 {
     uint32_t *to = &p->target[(size_t)pg * p->t->n];
@@ -44,7 +53,7 @@ static void zone_mend(struct planner *p, uint32_t pg)
     if (worst == NOBODY)
         return;
     seat = planner_pick(p, to, worst);
-    if (seat == NOBODY || shared(p, to, worst, seat) >= shared(p, to, worst, to[worst]))
+    if (seat == NOBODY || shared(p, to, worst, seat) >= shared(p, to, worst, to[worst]) || !may_shift(p, pg, worst, seat))
         return;
     if (p->budget)
         shift(p, pg, worst, seat);
@@ -117,7 +126,7 @@ static bool shift_next(struct planner *p, const struct group_list *list, uint32_
             continue;
         while (place < p->t->n && to[place] != from)
             place++;
-        if (place < p->t->n && shared(p, to, place, seat) <= shared(p, to, place, from)) {
+        if (place < p->t->n && shared(p, to, place, seat) <= shared(p, to, place, from) && may_shift(p, pg, place, seat)) {
             shift(p, pg, place, seat);
             return true;
         }

@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include "common/base/test_rules.h"
 #include "meta/fsm/placement.h"
 
 #define NOBODY UINT32_MAX
@@ -29,6 +30,10 @@ uint32_t planner_pick_among(const struct planner *p, uint32_t role, const uint32
 void planner_move(struct planner *p, uint32_t pg, enum placement_reason why, const uint32_t *set);
 /* Spends the budget on separating replicas that share a zone, and then on bringing each seat to its share. */
 void planner_balance(struct planner *p);
+/* Whether the group may move to @set. A vacant place counts as keeping its present member. */
+bool planner_keeps_promise(const struct planner *p, uint32_t pg, const uint32_t *set);
+/* Adds to the plan what the table of a layout survives. */
+void planner_survey(const struct planner *p);
 
 static inline uint32_t seat_of(const struct planner *p, uint64_t store)
 {
@@ -69,7 +74,7 @@ static inline uint32_t excess(uint32_t members, uint32_t limit)
  */
 static inline uint32_t shared(const struct planner *p, const uint32_t *set, uint32_t but, uint32_t seat)
 {
-    uint32_t n = 0, on_machine, in_zone;
+    uint32_t n = 0, on_disk = 0, on_machine, in_zone, cost;
 
     for (uint32_t i = 0; i < p->t->n; i++)
         n += i != but ? overlap(p, set[i], seat) : 0;
@@ -77,8 +82,11 @@ static inline uint32_t shared(const struct planner *p, const uint32_t *set, uint
         return n;
     on_machine = n / PLACEMENT_SAME_MACHINE;
     in_zone = on_machine + n % PLACEMENT_SAME_MACHINE;
-    return (excess(in_zone, p->t->parity) * PLACEMENT_SAME_MACHINE + excess(on_machine, p->limits.machine)) * PLACEMENT_SAME_MACHINE +
-           excess(in_zone, p->limits.zone);
+    for (uint32_t i = 0; on_machine && i < p->t->n; i++)
+        on_disk += i != but && set[i] != NOBODY && set[i] != seat && p->seats[set[i]].disk == p->seats[seat].disk;
+    cost = excess(in_zone, p->t->parity) * PLACEMENT_SAME_MACHINE + excess(on_disk, p->limits.disk);
+    cost = cost * PLACEMENT_SAME_MACHINE + excess(on_machine, p->limits.machine);
+    return cost * PLACEMENT_SAME_MACHINE + excess(in_zone, p->limits.zone);
 }
 
 /* Whether @a would be less loaded than @b after taking one more group. */

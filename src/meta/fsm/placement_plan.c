@@ -145,7 +145,7 @@ static bool same(const struct planner *p, const uint32_t *a, const uint32_t *b)
 }
 
 /* What of a transition's newcomers can be used in the place of voters that do not last. Fragments are useful at only one place. */
-static void take_newcomers(const struct planner *p, const uint32_t *c2, uint32_t *to)
+static void take_newcomers(const struct planner *p, uint32_t pg, const uint32_t *c2, uint32_t *to)
 {
     for (uint32_t i = 0; i < p->t->n; i++) {
         if (to[i] != NOBODY)
@@ -153,6 +153,8 @@ static void take_newcomers(const struct planner *p, const uint32_t *c2, uint32_t
         for (uint32_t k = 0; k < p->t->n && to[i] == NOBODY; k++) {
             if ((k == i || !p->t->parity) && role_of(p, c2[k]) != PLACEMENT_OUT && !has(to, p->t->n, c2[k]))
                 to[i] = c2[k];
+            if (to[i] != NOBODY && !planner_keeps_promise(p, pg, to))
+                to[i] = NOBODY;
         }
     }
 }
@@ -198,12 +200,14 @@ static void look(const struct planner *p, uint32_t pg, struct view *v)
 {
     const struct map_pg *g = &p->t->pgs[pg];
     uint32_t newcomers_bad = 0, newcomers_full = 0;
+    bool weakens;
 
     *v = (struct view){.moving = g->n_next > 0};
     seats_of(p, g->voters, v->c1);
     if (!v->moving)
         return;
     seats_of(p, g->next, v->c2);
+    weakens = !planner_keeps_promise(p, pg, v->c2); /* A node that it was to replace may have come back, or another may have failed. */
     if (!replication_narrowed(g->quorums))
         look_for_space(p, v);
     v->why = p->t->why ? p->t->why[pg] : PLACEMENT_UNKNOWN;
@@ -215,7 +219,7 @@ static void look(const struct planner *p, uint32_t pg, struct view *v)
     }
     if (count_role(p, v->c1, PLACEMENT_OUT) == 0)
         v->call_off = v->why == PLACEMENT_REPAIR || newcomers_bad > 0 || count_role(p, v->c2, PLACEMENT_OUT) > 0;
-    v->call_off = v->call_off || is_outdated(p, pg, PLACEMENT_C2_OUTDATED);
+    v->call_off = v->call_off || weakens || is_outdated(p, pg, PLACEMENT_C2_OUTDATED);
     v->call_off = v->call_off || (replication_narrowed(g->quorums) && newcomers_full && !may_use_full(p, g));
     v->as_is = !v->call_off && count_role(p, v->c2, PLACEMENT_OUT) == 0;
 }
@@ -233,7 +237,7 @@ static void keep(struct planner *p, uint32_t pg)
         for (uint32_t i = 0; i < p->t->n; i++)
             to[i] = role_of(p, v.c1[i]) == PLACEMENT_OUT ? NOBODY : v.c1[i];
         if (v.moving)
-            take_newcomers(p, v.c2, to);
+            take_newcomers(p, pg, v.c2, to);
     }
     p->busy[pg] = v.moving || p->t->pgs[pg].n < p->t->n; /* an undersized group only grows */
     p->plan->moving += v.moving;
@@ -244,23 +248,36 @@ static void keep(struct planner *p, uint32_t pg)
     }
 }
 
+static bool still_serves(const struct planner *p, uint32_t seat)
+{
+    return seat != NOBODY && p->t->stores[seat].alive && !p->t->stores[seat].failing;
+}
+
 /* Spares for the places nobody has. False: not for all. */
 static bool deal(struct planner *p, uint32_t pg, const struct view *v)
 {
     uint32_t *to = &p->target[(size_t)pg * p->t->n];
-    bool all = true;
+    bool all = true, withheld = false;
 
-    for (uint32_t i = 0; i < p->t->n; i++) {
-        if (to[i] != NOBODY)
+    for (uint32_t turn = 0; turn < 2 * p->t->n; turn++) { /* The members that have failed get the first choice. */
+        const uint32_t i = turn % p->t->n;
+
+        if (to[i] != NOBODY || still_serves(p, v->c1[i]) != (turn >= p->t->n))
             continue;
         to[i] = replication_narrowed(p->t->pgs[pg].quorums) ? pick_to_widen(p, pg, to, i) : planner_pick(p, to, i);
         if (p->t->spread && p->t->pgs[pg].n < p->t->n && shared(p, to, i, to[i]))
             to[i] = NOBODY; /* writes would be acknowledged by two nodes of one server */
+        if (to[i] != NOBODY && !planner_keeps_promise(p, pg, to)) {
+            to[i] = NOBODY;
+            withheld = true;
+        }
         if (to[i] != NOBODY)
             p->seats[to[i]].groups++;
         else
             all = false;
     }
+    p->plan->withheld += withheld;
+    p->busy[pg] = p->busy[pg] || withheld;
     for (uint32_t i = 0; i < p->t->n && !all; i++) {
         if (to[i] == NOBODY && !has(to, p->t->n, v->c1[i]))
             to[i] = v->c1[i]; /* it stays where it is */
@@ -343,23 +360,24 @@ static void resize_keep(struct planner *p, uint32_t pg)
         if (to[i] != NOBODY)
             p->seats[to[i]].groups++;
         if (i < g->n_next && role_of(p, to[i]) != PLACEMENT_LIVE && !map_pg_narrows(g))
-            call_off = call_off || role_of(p, to[i]) == PLACEMENT_OUT || !map_is_c1(g, g->next[i]);
+            call_off = call_off || (role_of(p, to[i]) == PLACEMENT_OUT && !still_serves(p, to[i])) || !map_is_c1(g, g->next[i]);
     }
+    call_off = call_off || (g->n_next && !map_pg_narrows(g) && !planner_keeps_promise(p, pg, to));
     p->busy[pg] = 1;
     p->plan->moving += g->n_next > 0;
     if (call_off || (map_pg_narrows(g) && !narrowing_is_useful(p, g)))
         planner_move(p, pg, PLACEMENT_REPAIR, NULL);
 }
 
-/* Returns the member of @g that is best kept in @place of @set, or NOBODY. */
-static uint32_t pick_member(const struct planner *p, const struct map_pg *g, const uint32_t *set, uint32_t place)
+/* Returns the member of @g that is best kept in @place of @set, or NOBODY. @even_leaving includes those that are drained. */
+static uint32_t pick_member(const struct planner *p, const struct map_pg *g, const uint32_t *set, uint32_t place, bool even_leaving)
 {
     uint32_t best = NOBODY, best_cost = 0;
 
     for (uint32_t i = 0; i < g->n; i++) {
         uint32_t seat = seat_of(p, g->voters[i]), cost;
 
-        if (role_of(p, seat) == PLACEMENT_OUT || has(set, p->t->n, seat))
+        if ((role_of(p, seat) == PLACEMENT_OUT && !(even_leaving && still_serves(p, seat))) || has(set, p->t->n, seat))
             continue;
         cost = p->t->stores[seat].alive ? 2 * shared(p, set, place, seat) + (role_of(p, seat) != PLACEMENT_LIVE) : UINT32_MAX;
         if (best == NOBODY || cost < best_cost || (cost == best_cost && better(p, seat, best))) {
@@ -368,6 +386,17 @@ static uint32_t pick_member(const struct planner *p, const struct map_pg *g, con
         }
     }
     return best;
+}
+
+static void resize_pick(const struct planner *p, const struct map_pg *g, uint32_t *to, bool even_leaving)
+{
+    for (uint32_t i = 0; i < p->t->n; i++)
+        to[i] = NOBODY;
+    for (uint32_t i = 0; i < p->t->n; i++) {
+        to[i] = pick_member(p, g, to, i, even_leaving);
+        if (to[i] == NOBODY)
+            to[i] = planner_pick(p, to, i);
+    }
 }
 
 /*
@@ -387,16 +416,21 @@ static void resize_look(struct planner *p, uint32_t pg, struct urgency *u)
         failing = failing || (seat != NOBODY && p->t->stores[seat].failing);
         out += role_of(p, seat) == PLACEMENT_OUT;
     }
+    resize_pick(p, g, to, false);
+    if (!planner_keeps_promise(p, pg, to))
+        resize_pick(p, g, to, true);
     for (uint32_t i = 0; i < p->t->n; i++) {
-        to[i] = pick_member(p, g, to, i);
-        if (to[i] == NOBODY)
-            to[i] = planner_pick(p, to, i);
         if (to[i] != NOBODY)
             p->seats[to[i]].groups++;
     }
     least = !out ? p->t->n : alive == g->n && !failing ? MAX((uint32_t)g->n, p->t->quorum + 1) : g->n;
     if (alive < quorum_of(p, pg) || count_filled(p, to) < MIN(least, p->t->n)) {
         p->plan->stuck++;
+        return;
+    }
+    if (!planner_keeps_promise(p, pg, to)) {
+        p->plan->stuck++;
+        p->plan->withheld++;
         return;
     }
     u->paced[pg] = !out || (alive == g->n && !failing);
@@ -443,6 +477,16 @@ static bool repair(struct planner *p)
     return none;
 }
 
+static void find_promise(const struct planner *p)
+{
+    bool *members = p->t->parity ? NULL : placement_members(p->t);
+
+    p->plan->promised = members ? placement_best(p->t, p->seats, members, false) : p->t->promised;
+    for (uint32_t i = 0; members && i < p->t->n_stores; i++)
+        p->plan->has_foreign = p->plan->has_foreign || (members[i] && p->t->stores[i].foreign);
+    free(members);
+}
+
 void placement_plan(const struct placement_task *t, struct placement_plan *ret_plan)
 {
     struct planner p = {.t = t, .plan = ret_plan};
@@ -452,6 +496,8 @@ void placement_plan(const struct placement_task *t, struct placement_plan *ret_p
     p.seats = placement_holder_seats(t, &p.limits, NULL);
     p.target = tc_calloc((size_t)t->pg_count * t->n, sizeof(*p.target));
     p.busy = tc_calloc(t->pg_count, 1);
+    find_promise(&p);
+    planner_survey(&p);
     if (repair(&p))
         planner_balance(&p);
     for (uint32_t i = 0; i < t->n_stores; i++)

@@ -4,7 +4,7 @@
  *
  * Zones, machines and nodes form a tree of failure domains. Keeping a group's replicas as far apart as possible gives each domain a lower
  * and an upper bound on the replicas that it has of any group. Within those bounds, a domain's share is divided among its children so that
- * they fill at the same rate. The holder groups of a layout have only upper bounds, their *limits*.
+ * they fill at the same rate. The holder groups of a layout have only upper bounds, their *limits*, which also cover shared devices.
  *
  * placement_seats() returns that fraction, the *share*, for each node, weighted by its capacity. placement_capacity() returns the bytes of
  * files that fit before the first node is full. Both are pure functions.
@@ -29,16 +29,19 @@ struct domain {
 
 static void find_domains(const struct placement_store *stores, uint32_t n_stores, struct placement_seat *seats)
 {
-    for (uint32_t i = 0; i < n_stores; i++) {
-        uint32_t first = 0;
+    struct site *sites = tc_calloc(n_stores + 1, sizeof(*sites));
+    struct domains *labels = tc_calloc(n_stores + 1, sizeof(*labels));
 
-        while (first < i && (seats[first].zone != first || !placement_overlap(&stores[first], &stores[i])))
-            first++;
-        seats[i].zone = first;
-        while (first < i && (seats[first].machine != first || placement_overlap(&stores[first], &stores[i]) != PLACEMENT_SAME_MACHINE))
-            first++;
-        seats[i].machine = first;
+    for (uint32_t i = 0; i < n_stores; i++)
+        sites[i] = placement_site(&stores[i]);
+    domains_find(sites, n_stores, labels);
+    for (uint32_t i = 0; i < n_stores; i++) {
+        seats[i].zone = labels[i].of[DOMAIN_ZONE];
+        seats[i].machine = labels[i].of[DOMAIN_MACHINE];
+        seats[i].disk = labels[i].of[DOMAIN_DISK];
     }
+    free(sites);
+    free(labels);
 }
 
 static void add_node(struct domain *parent, struct domain *child)
@@ -100,7 +103,11 @@ static uint32_t set_limits(struct domain *cluster, struct placement_limits limit
     for (struct domain *zone = cluster->children; zone; zone = zone->next) {
         zone->most = 0;
         for (struct domain *machine = zone->children; machine; machine = machine->next) {
-            machine->most = MIN(machine->nodes, limits.machine);
+            machine->most = 0;
+            for (struct domain *disk = machine->children; disk; disk = disk->next) {
+                disk->most = limits.disk ? MIN(disk->nodes, limits.disk) : disk->nodes;
+                machine->most = MIN(machine->most + disk->most, limits.machine);
+            }
             zone->most = MIN(zone->most + machine->most, limits.zone);
         }
         members += zone->most;
@@ -142,54 +149,71 @@ static void divide(struct domain *d)
         divide(c);
 }
 
-/* Whether there is a table, and all its groups are within @limits once their transitions end. */
-static bool table_is_within(const struct placement_task *t, const struct placement_seat *seats, struct placement_limits limits)
+/* Whether there is a table, and all its groups survive what is @wanted once their transitions end. */
+static bool table_survives(const struct placement_task *t, const struct placement_seat *seats, struct survival wanted)
 {
     for (uint32_t pg = 0; t->pgs && pg < t->pg_count; pg++) {
-        const uint64_t *members = t->pgs[pg].n_next ? t->pgs[pg].next : t->pgs[pg].voters;
-        const struct placement_seat *seen[PG_VOTERS_MAX];
+        const uint64_t *stores = t->pgs[pg].n_next ? t->pgs[pg].next : t->pgs[pg].voters;
+        struct domains members[PG_VOTERS_MAX];
 
-        for (uint32_t i = 0, n = 0; i < t->n; i++) {
-            uint32_t seat = placement_find(t->stores, t->n_stores, members[i]), in_zone = 1, on_machine = 1;
+        for (uint32_t i = 0; i < t->n; i++) {
+            const uint32_t seat = placement_find(t->stores, t->n_stores, stores[i]), alone = t->n_stores + i;
 
-            if (seat == UINT32_MAX)
-                continue;
-            for (uint32_t k = 0; k < n; k++) {
-                in_zone += seen[k]->zone == seats[seat].zone;
-                on_machine += seen[k]->machine == seats[seat].machine;
-            }
-            if (in_zone > limits.zone || on_machine > limits.machine)
-                return false;
-            seen[n++] = &seats[seat];
+            members[i] = seat == UINT32_MAX ? (struct domains){{alone, alone, alone}} : seat_domains(&seats[seat]);
         }
+        if (!survival_keeps(survival_of(members, t->n, t->n - t->parity), wanted))
+            return false;
     }
     return t->pgs != NULL;
 }
 
+static struct placement_limits limits_for(const struct placement_task *t, struct survival s)
+{
+    return (struct placement_limits){t->parity / s.zones, t->parity / s.machines, t->parity / s.disks};
+}
+
+/* Counts down by disks, then machines and then zones. A group survives at least as many disks as machines, and machines as zones. */
+static struct survival next_weaker(struct survival s, uint32_t parity)
+{
+    if (s.disks > s.machines)
+        return (struct survival){.zones = s.zones, .machines = s.machines, .disks = s.disks - 1};
+    if (s.machines > s.zones)
+        return (struct survival){.zones = s.zones, .machines = s.machines - 1, .disks = parity};
+    return (struct survival){.zones = s.zones - 1, .machines = parity, .disks = parity};
+}
+
+/* The promise, or the loss of one zone if the nodes cannot keep that. It survives nothing if they cannot keep that either. */
+static struct survival least_acceptable(struct domain *cluster, const struct placement_task *t)
+{
+    const struct survival one = survival_uniform(1), promised = survival_max(t->promised, one);
+
+    if (t->parity && set_limits(cluster, limits_for(t, promised)) >= t->n)
+        return promised;
+    return t->parity && set_limits(cluster, limits_for(t, one)) >= t->n ? one : survival_uniform(0);
+}
+
 /*
- * Sets the limits under which a group survives the loss of the most zones, and then machines, among those that cost little capacity.
- * Whole copies are kept apart at any cost, because users expect them to be as safe as ordinary replicas.
+ * Sets the limits under which a group survives the loss of the most zones, then machines and then disks, among those that cost little more
+ * capacity than the promise does. Whole copies are kept apart at any cost, because users expect them to be as safe as ordinary replicas.
  */
 static struct placement_limits choose_limits(struct domain *cluster, const struct placement_task *t, const struct placement_seat *seats,
                                              struct placement_limits *tightest)
 {
-    const bool possible = t->parity && set_limits(cluster, (struct placement_limits){t->parity, t->parity}) >= t->n;
+    const struct survival least = least_acceptable(cluster, t);
     const bool replicated = t->n == t->parity + 1;
-    const double rate = possible ? lowest_rate(cluster) : 0;
+    const double rate = least.zones ? lowest_rate(cluster) : 0;
 
     *tightest = (struct placement_limits){0};
-    for (uint32_t zones = t->parity; zones > 0; zones--) {
-        for (uint32_t machines = t->parity; machines >= zones; machines--) {
-            const struct placement_limits limits = {t->parity / zones, t->parity / machines};
+    for (struct survival s = survival_uniform(t->parity); least.zones && s.zones; s = next_weaker(s, t->parity)) {
+        const struct placement_limits limits = limits_for(t, s);
 
-            if (set_limits(cluster, limits) < t->n)
-                continue;
-            if (!tightest->zone)
-                *tightest = limits;
-            if (replicated || offer(cluster, rate / (1 - COST_TO_TIGHTEN)) >= t->n ||
-                (offer(cluster, rate / (1 - COST_TO_KEEP)) >= t->n && table_is_within(t, seats, limits)))
-                return limits;
-        }
+        if (!survival_keeps(s, least) || set_limits(cluster, limits) < t->n)
+            continue;
+        if (!tightest->zone)
+            *tightest = limits;
+        if (replicated || offer(cluster, rate / (1 - COST_TO_TIGHTEN)) >= t->n ||
+            (offer(cluster, rate / (1 - COST_TO_KEEP)) >= t->n && table_survives(t, seats, placement_limits_survive(limits, t->parity))))
+            return limits;
     }
     (void)set_limits(cluster, (struct placement_limits){0});
     return (struct placement_limits){0};
@@ -212,17 +236,21 @@ struct placement_seat *placement_holder_seats(const struct placement_task *t, st
     const struct placement_store *stores = t->stores;
     const uint32_t n_stores = t->n_stores, n = t->n;
     struct placement_seat *seats = tc_calloc(n_stores + 1, sizeof(*seats));
-    struct domain *zones = tc_calloc(3 * (size_t)n_stores + 1, sizeof(*zones)), *machines = zones + n_stores, *nodes = machines + n_stores;
-    struct domain cluster = {0};
+    struct domain *zones = tc_calloc(4 * (size_t)n_stores + 1, sizeof(*zones)), *machines = zones + n_stores, *nodes = machines + n_stores;
+    struct domain *devices = nodes + n_stores, cluster = {0};
     uint64_t average = average_weight(stores, n_stores);
 
     find_domains(stores, n_stores, seats);
     for (uint32_t i = 0; i < n_stores; i++) {
+        struct domain *disk = t->parity && stores[i].device ? &devices[seats[i].disk] : &nodes[i];
+
         if (stores[i].role == PLACEMENT_OUT)
             continue;
         nodes[i].weight = (double)(stores[i].capacity ? placement_weight(stores[i].capacity) : average);
         nodes[i].most = 1;
-        add_node(&machines[seats[i].machine], &nodes[i]);
+        if (disk != &nodes[i])
+            add_node(disk, &nodes[i]);
+        add_node(&machines[seats[i].machine], disk);
         add_node(&zones[seats[i].zone], &machines[seats[i].machine]);
         add_node(&cluster, &zones[seats[i].zone]);
         cluster.nodes++;

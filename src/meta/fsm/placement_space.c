@@ -240,9 +240,10 @@ struct space_outlook space_outlook(const struct space *s, bool moving)
                                   .striped = size > 0 ? space_bytes(usable * fragments / size) : 0};
 }
 
-struct layout_space space_of_layout(const struct space *s, const struct placement_store *stores, uint32_t k, uint32_t m)
+struct layout_space space_of_layout(const struct space *s, const struct placement_store *stores, uint32_t k, uint32_t m,
+                                    struct survival promised)
 {
-    const struct placement_task task = {.stores = stores, .n_stores = s->n_stores, .n = k + m, .parity = m};
+    const struct placement_task task = {.stores = stores, .n_stores = s->n_stores, .n = k + m, .parity = m, .promised = promised};
     struct placement_seat *seats = placement_holder_seats(&task, &(struct placement_limits){0}, NULL);
     struct disk *disks = tc_calloc(s->n_stores + 1, sizeof(*disks));
     double usable = INFINITY, available = INFINITY, size = 0;

@@ -53,7 +53,8 @@ struct layout_space {
 };
 
 /* The space of the code @k + @m on @stores, which are those of @s with their roles for the layout. */
-struct layout_space space_of_layout(const struct space *s, const struct placement_store *stores, uint32_t k, uint32_t m);
+struct layout_space space_of_layout(const struct space *s, const struct placement_store *stores, uint32_t k, uint32_t m,
+                                    struct survival promised);
 
 struct space_outlook {
     uint64_t usable;   /* the bytes of files that fit once every node holds its share */

@@ -11,6 +11,7 @@
 #include "meta/class/migration.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/placement_space.h"
+#include "meta/nodes/server_promises.h"
 #include "meta/server/server_internal.h"
 
 #define DRIFT_NS (5 * NS_PER_S)      /* A node's figures disagree for about this long after writes and deletions. */
@@ -80,8 +81,9 @@ struct space capacity_space(struct meta_server *s)
     return space_of_all_kinds(s, false);
 }
 
-struct layout_space capacity_of_layout(struct meta_server *s, const struct space *space, struct layout_shape shape)
+struct layout_space capacity_of_layout(struct meta_server *s, const struct space *space, const struct layout *l)
 {
+    const struct layout_shape shape = l->shape;
     struct placement_store *stores = tc_calloc(space->n_stores + 1, sizeof(*stores));
     struct layout_space fits;
     double limit = INFINITY;
@@ -93,7 +95,7 @@ struct layout_space capacity_of_layout(struct meta_server *s, const struct space
         if (!disk_kind_fits(node_disk_kind(s, stores[i].store), shape.disks))
             stores[i].role = PLACEMENT_OUT;
     }
-    fits = space_of_layout(space, stores, shape.k, shape.m);
+    fits = space_of_layout(space, stores, shape.k, shape.m, layout_promised(l));
     fits.free = space_bytes(fmin((double)fits.free, limit));
     free(stores);
     return stores_unheard(s) ? (struct layout_space){0} : fits;

@@ -25,6 +25,6 @@ uint64_t capacity_stored(struct meta_server *s);
 /* Measures the nodes of all kinds. End with space_fini(). */
 struct space capacity_space(struct meta_server *s);
 /* The space of a layout on those nodes, as far as the replicas can store its stubs. All figures are 0 if they are not known. */
-struct layout_space capacity_of_layout(struct meta_server *s, const struct space *space, struct layout_shape shape);
+struct layout_space capacity_of_layout(struct meta_server *s, const struct space *space, const struct layout *l);
 /* Adds the usable space, and what would increase it, to `capacity` and `stores` of the status document @d. */
 void capacity_status(struct meta_server *s, struct meta_status *d);

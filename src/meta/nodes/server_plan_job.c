@@ -63,6 +63,7 @@ static void plan_run(struct env_job *job)
 {
     struct plan_job *j = container_of(job, struct plan_job, job);
     const struct placement_task *t = &j->task;
+    struct placement_limits limits = {0};
 
     if (t->pgs) {
         placement_plan(t, &j->plan);
@@ -71,6 +72,9 @@ static void plan_run(struct env_job *job)
     j->voters = tc_calloc((size_t)t->pg_count * t->n, sizeof(*j->voters));
     if (placement_compute(t, j->voters) < 0)
         free(TAKE(j->voters));
+    else if (t->parity)
+        free(placement_holder_seats(t, &limits, NULL));
+    j->plan.promised = placement_limits_survive(limits, t->parity);
 }
 
 static void result_free(struct plan_job *j)

@@ -8,7 +8,7 @@
 
 struct plan_job {
     struct placement_task task; /* The cluster may have changed since this was copied. */
-    struct placement_plan plan; /* the result, if the task has a table */
+    struct placement_plan plan; /* the result if the task has a table; otherwise only the promise of the first one */
     uint64_t *voters;           /* otherwise the first table, as from placement_compute(); NULL if there can be none */
 
     struct env_job job;

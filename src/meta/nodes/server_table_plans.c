@@ -4,8 +4,24 @@
 
 #include <utlist.h>
 
-#include "meta/class/class.h"
+#include "meta/class/class_restore.h"
+#include "meta/nodes/server_capacity.h"
 #include "meta/server/server_internal.h"
+
+struct placement_task table_task(struct meta_server *s, const struct layout *l, uint32_t disks)
+{
+    const struct genesis *g = fsm_genesis(s->fsm);
+    struct placement_task t = {.n = g->n, .quorum = MAX(g->r, 1), .pgs = fsm_pg(s->fsm, 0), .pg_count = g->pg_count};
+    struct placement_store *stores;
+
+    if (l)
+        t = (struct placement_task){.n = shape_width(l->shape), .quorum = l->shape.k, .pgs = l->groups, .pg_count = l->n_groups,
+                                    .parity = l->shape.m, .promised = layout_promised(l), .layout = l->id};
+    stores = capacity_stores(s, &t.n_stores);
+    layout_restrict(s, stores, t.n_stores, disks, t.n);
+    t.stores = l ? vacancies_append(stores, &t.n_stores) : stores;
+    return t;
+}
 
 struct table_plan *table_plan_of(struct meta_server *s, uint64_t layout)
 {
@@ -75,12 +91,13 @@ struct table_plan *table_plans_next(struct meta_server *s)
 void table_plans_total(struct lead *l)
 {
     l->plan_idle = true;
-    l->plan_waiting = l->plan_stuck = l->plan_stalled = 0;
+    l->plan_waiting = l->plan_stuck = l->plan_stalled = l->plan_withheld = 0;
     for (const struct table_plan *t = l->plans; t; t = t->next) {
         l->plan_idle = l->plan_idle && t->idle;
         l->plan_waiting += t->waiting;
         l->plan_stuck += t->stuck;
         l->plan_stalled += t->stalled;
+        l->plan_withheld += t->withheld;
     }
 }
 

@@ -6,6 +6,9 @@
 #pragma once
 
 #include "meta/feature.h"
+#include "meta/fsm/placement.h"
+
+struct layout;
 
 struct holders_ready {
     uint64_t epoch;
@@ -21,7 +24,14 @@ struct table_plan {
     uint32_t waiting, stuck, stalled; /* as in its last plan */
     bool idle;                        /* Its last plan had nothing to move. */
     bool due;
+    /* These are for server_promises.c, and mostly from its last plan. */
+    struct survival promised, survives;
+    uint32_t withheld;
+    bool surveyed, blocked, has_foreign;
 };
+
+/* Describes the layout @l, or the placement table if that is NULL, with its nodes restricted to @disks. The caller frees `stores`. */
+struct placement_task table_task(struct meta_server *s, const struct layout *l, uint32_t disks);
 
 /* The table must exist. */
 struct table_plan *table_plan_of(struct meta_server *s, uint64_t layout);
@@ -29,7 +39,7 @@ struct table_plan *table_plan_of(struct meta_server *s, uint64_t layout);
 void table_plans_due(struct meta_server *s, bool outdated);
 /* Returns the due table that has waited longest, which is then no longer due, or NULL. Forgetting a removed layout takes a turn. */
 struct table_plan *table_plans_next(struct meta_server *s);
-/* Sums up the tables in the leader's plan_idle, plan_waiting, plan_stuck and plan_stalled. */
+/* Sums up the tables in the leader's plan_idle, plan_waiting, plan_stuck, plan_stalled and plan_withheld. */
 void table_plans_total(struct lead *l);
 void table_plans_free(struct lead *l);
 

@@ -198,7 +198,7 @@ struct lead {
     uint64_t plan_at;      /* next run of the planner; 0: now */
     uint32_t plan_waiting, plan_stuck;
     bool plan_idle; /* nothing moves and nothing is to move */
-    uint32_t plan_stalled;
+    uint32_t plan_stalled, plan_withheld;
     struct {
         uint64_t drifting_since; /* Some weight has differed from its node's usable size since then. */
         uint64_t moved_at;       /* The planner last saw groups moving then. */
@@ -295,6 +295,7 @@ struct meta_store {
     uint64_t weight, weighed_at; /* the usable size that the planner works with */
     char machine[MACHINE_NAME_SIZE]; /* according to its last beat */
     struct node_devices devices;
+    uint64_t devices_hash, shared_device; /* server_shared_devices.c */
     bool plain; /* its last beat came without a key */
     struct seen seen;
     uint32_t held_groups; /* as in its heartbeats (PROTOCOL 6.12) */

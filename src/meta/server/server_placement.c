@@ -19,6 +19,8 @@
 #include "meta/nodes/server_abandon.h"
 #include "meta/nodes/server_capacity.h"
 #include "meta/nodes/server_plan_job.h"
+#include "meta/nodes/server_promises.h"
+#include "meta/nodes/server_shared_devices.h"
 #include "meta/nodes/server_table_plans.h"
 #include "meta/server/server_narrow.h"
 
@@ -268,8 +270,9 @@ void placement_describe(struct meta_server *s, const struct fsm_store *st, struc
     const struct meta_store *h = store_find_health(s, st->store);
 
     *ret = (struct placement_store){.store = st->store, .zone = st->zone, .endpoint = st->endpoint, .capacity = st->capacity,
-                                    .failing = h && h->flags & STORE_DISK_ERROR};
+                                    .failing = h && h->flags & STORE_DISK_ERROR, .device = node_shared_device(s, st->store)};
     ret->role = role_of(s, st, &ret->alive);
+    ret->lost = ret->role == PLACEMENT_OUT && st->state != STORE_REPLACED && st->admin != STORE_DRAIN;
 }
 
 bool placement_rebuilds(struct meta_server *s, const struct fsm_store *st)
@@ -330,6 +333,7 @@ static void plan_take(struct meta_server *s, const struct plan_job *job)
         l->space.moved_at = env_now(s->env);
     /* Without a time for the next plan, something has changed since this one began. */
     table->idle = plan_is_final(s, job) && l->plan_at && p->n_moves == 0 && p->moving == 0 && p->waiting == 0;
+    promises_take_plan(s, job);
     table_plans_total(l);
     if (m.n)
         LOG_INFO("meta", layout ? "moving holder groups" : "moving placement groups", "begun=%u moving=%u waiting=%u stuck=%u", m.groups,
@@ -359,30 +363,17 @@ static uint8_t *describe_quorums(struct meta_server *s, struct placement_task *t
 
 static void plan_make(struct meta_server *s, const struct table_plan *table)
 {
-    const struct genesis *g = fsm_genesis(s->fsm);
     const struct layout *l = layout_by_id(fsm_classes(s->fsm), table->layout);
-    struct placement_store *ps;
-    struct placement_task t;
-    uint8_t *quorums = NULL;
+    struct placement_task t = table_task(s, l, l ? l->shape.disks : default_disks(s));
+    uint8_t *quorums = l ? NULL : describe_quorums(s, &t);
 
-    if (l) {
-        t = (struct placement_task){.n = shape_width(l->shape), .quorum = l->shape.k, .pgs = l->groups, .pg_count = l->n_groups,
-                                    .parity = l->shape.m, .layout = l->id};
-    } else {
-        t = (struct placement_task){.n = g->n, .quorum = MAX(g->r, 1), .pgs = fsm_pg(s->fsm, 0), .pg_count = g->pg_count,
-                                    .spread = abandon_spreads(s)};
-        quorums = describe_quorums(s, &t);
-    }
+    t.spread = !l && abandon_spreads(s);
     t.why = table->why;
     t.former = table->former;
     t.moving_max = MOVING_MAX;
-    t.stores = ps = capacity_stores(s, &t.n_stores);
-    layout_restrict(s, ps, t.n_stores, l ? l->shape.disks : default_disks(s), t.n);
-    if (l)
-        t.stores = ps = vacancies_append(ps, &t.n_stores);
     plan_job_start(s, &t, plan_take);
     free(quorums);
-    free(ps);
+    free((void *)t.stores);
 }
 
 void placement_soon(struct meta_server *s)
@@ -540,6 +531,9 @@ void node_admin(struct meta_server *s, const struct request *q)
 {
     const struct node_admin_req *req = q->msg;
     struct lead *l = s->lead;
+    struct layout_promise promises[LAYOUTS_MAX];
+    struct node_admin_req entry;
+    struct request forwarded = *q;
     int refusal = req->admin == STORE_REMOVE ? removal_refusal(s, req->node) : 0;
 
     if (l->node_admin.in_flight || refusal) {
@@ -554,6 +548,12 @@ void node_admin(struct meta_server *s, const struct request *q)
         server_reply(s, q->peer, q->id, q->type, replacement_approve(s, req->node), NULL, NULL);
         return;
     }
+    refusal = promises_judge_departure(s, req, promises, &entry);
+    if (refusal) {
+        server_reply(s, q->peer, q->id, q->type, refusal, NULL, NULL);
+        return;
+    }
     LOG_INFO("meta", "storage node admin command", "node=%u admin=%u", req->node, req->admin);
-    proposal_forward(s, &l->node_admin, CMD_STORE_ADMIN, q, admin_applied);
+    forwarded.msg = &entry;
+    proposal_forward(s, &l->node_admin, CMD_STORE_ADMIN, &forwarded, admin_applied);
 }

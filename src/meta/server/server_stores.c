@@ -13,6 +13,8 @@
 #include "common/store/space_marks.h"
 #include "meta/jobs/job.h"
 #include "meta/server/server_backup.h"
+#include "meta/nodes/server_promises.h"
+#include "meta/nodes/server_shared_devices.h"
 #include "meta/nodes/server_shortage.h"
 #include "meta/nodes/server_table_plans.h"
 
@@ -328,6 +330,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     build_take(h->version, h->commit, h->level, req->version, req->commit);
     (void)machine_name_take(h->machine, req->machine);
     devices_from_beat(req, &h->devices);
+    shared_devices_beat(s, h, st);
     layouts_beat(h, req);
     migration_take_beat(s, h, req);
     h->gc_done = req->gc_done;
@@ -343,6 +346,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     }
     res.sharing = sharing(s, h);
     res.draining = st->admin == STORE_DRAIN;
+    promises_beat(s, &res);
     res.gc.items = gc;
     if (!req->map_epoch || req->map_epoch >= fsm_trim_barrier(s->fsm)) /* A node without a map trims nothing. */
         gc_send(s, req->gc_done, &res);

@@ -8,6 +8,7 @@
 #include "common/wire/groups.h"
 #include "common/wire/map_work.h"
 #include "meta/class/class.h"
+#include "meta/nodes/server_table_plans.h"
 
 static const char *restriction(uint32_t disks)
 {
@@ -15,14 +16,18 @@ static const char *restriction(uint32_t disks)
 }
 
 /* Returns the buffer for the layout's groups. */
-static char *add_layout(struct meta_status *d, const struct classes *c, const struct layout *l)
+static char *add_layout(struct meta_server *s, struct meta_status *d, const struct classes *c, const struct layout *l)
 {
+    const struct table_plan *plan = s->lead ? table_plan_of(s, l->id) : NULL;
+    struct status_layout *out = STATUS_APPEND(&d->pool, d->layouts);
     const struct storage_class *owner = class_by_id(c, l->class_id);
     char *text = status_keep(&d->pool, tc_calloc(l->n_groups + 1, HOLDER_SET_TEXT_MAX));
 
-    *STATUS_APPEND(&d->pool, d->layouts) = (struct status_layout){.id = l->id, .name = owner ? owner->name : NULL, .k = l->shape.k,
-                                                                  .m = l->shape.m, .disks = restriction(l->shape.disks),
-                                                                  .closed = l->closed};
+    *out = (struct status_layout){.id = l->id, .name = owner ? owner->name : NULL, .k = l->shape.k, .m = l->shape.m,
+                                  .disks = restriction(l->shape.disks), .closed = l->closed,
+                                  .promised = survival_to_status(layout_promised(l))};
+    if (plan && plan->surveyed)
+        out->survives = survival_to_status(plan->survives);
     *STATUS_APPEND(&d->pool, d->holder_sets.tables) = text;
     count_table_pass(l->n_groups, shape_width(l->shape));
     return text;
@@ -104,7 +109,7 @@ void holders_status(struct meta_server *s, struct meta_status *d, struct group_c
         const struct holder_set set = members_of(s, it.group);
 
         if (group_number(it.id) == 0)
-            text = add_layout(d, c, it.layout);
+            text = add_layout(s, d, c, it.layout);
         text = holder_set_write(text, &set);
         count_group(it.group, set.members, up, counts, sum);
     }

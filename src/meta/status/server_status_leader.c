@@ -17,8 +17,10 @@
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_backup.h"
 #include "meta/nodes/server_capacity.h"
+#include "meta/nodes/server_promises.h"
 #include "meta/nodes/server_replication.h"
 #include "meta/nodes/server_salvage.h"
+#include "meta/nodes/server_shared_devices.h"
 #include "meta/nodes/server_shortage.h"
 #include "meta/status/server_status_holders.h"
 
@@ -195,6 +197,7 @@ static void add_node(struct meta_server *s, struct meta_status *d, const struct 
     *n = (struct status_node){.node = st->node, .store = st->store, .endpoint = st->endpoint, .zone = st->zone, .silent_ms = INT64_MAX,
                               .capacity = st->capacity, .seen = uptime_of_store(s, h), .pgs = c->pgs, .leaving = c->leaving,
                               .coming = c->coming, .holder_groups = c->holder_groups};
+    n->shared_device = node_shared_device(s, st->store);
     n->kind = kind == DISK_ANY ? NULL : disk_kind_name(kind);
     n->admin = st->admin == STORE_DRAIN ? ADMIN_DRAIN : st->admin == STORE_MAINTENANCE ? ADMIN_MAINTENANCE : ADMIN_IN;
     if (st->admin == STORE_DRAIN) /* A drain also waits for the former replicas, whichever release is watching it (PROTOCOL 6.12). */
@@ -226,7 +229,8 @@ static void add_nodes(struct meta_server *s, struct meta_status *d)
     d->stores_unheard = s->lead && stores_unheard(s);
     if (s->lead)
         d->placement = (struct status_placement){.idle = s->lead->plan_idle, .waiting = s->lead->plan_waiting,
-                                                 .stuck = s->lead->plan_stuck, .stalled = s->lead->plan_stalled};
+                                                 .stuck = s->lead->plan_stuck, .stalled = s->lead->plan_stalled,
+                                                 .withheld = s->lead->plan_withheld};
     first = d->problems.n;
     replacement_problems(s, d);
     d->newcomers = problems_from(&d->problems, first);
