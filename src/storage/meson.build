@@ -100,6 +100,7 @@ storage_lib = static_library('tc_storage', files(
   'stripes/holder.c',
   'stripes/holders.c',
   'stripes/pressure.c',
+  'stripes/promise.c',
   'stripes/reader.c',
   'stripes/reader_find.c',
   'stripes/reader_range.c',

@@ -11,6 +11,7 @@
 #include "common/base/work.h"
 #include "common/wire/migration.h"
 #include "storage/repair/ino_check.h"
+#include "storage/stripes/promise.h"
 
 /* Accounts for a pass over @n versions, and lets the loop run if the budget is used up. */
 static void passed(const struct span_round *r, uint32_t n)
@@ -69,12 +70,44 @@ static void find_refuge(struct span_round *r)
         r->target = r->groups[i]->closed ? NULL : r->groups[i];
 }
 
-/* Finds the positions that can take new fragments. Only an urgent round makes do with some of them. */
+static bool is_new(const struct span_version *v)
+{
+    return !v->highest && v->replica && v->settled && (v->idle || v->stub) && !v->dead;
+}
+
+/* Whether some data of the span lacks a sound stripe, although replicas have given it up. */
+static bool needs_repair(const struct span_round *r)
+{
+    bool needed = r->rescue;
+
+    for (const struct span_stripe *st = r->stripes; st; st = st->next)
+        needed = needed || !is_sound(&st->listed);
+    for (uint32_t i = 0; i < r->n_versions; i++)
+        needed = needed || (is_new(&r->versions[i]) && r->versions[i].stub);
+    passed(r, r->n_versions / 8);
+    return needed;
+}
+
+/* Leaves out the positions that crowd a failure domain. Returns whether a repair is due, which must not wait for the group to spread. */
+static bool avoid_crowding(struct span_round *r)
+{
+    const uint32_t usable = ((1U << shape_width(r->target->shape)) - 1) & ~r->avoided, safe = promise_safe_positions(r->target, usable);
+    const bool repairs = safe != usable && !r->obstacle && needs_repair(r);
+
+    if (safe == usable || (repairs && !safe)) /* The latter stripe only adds to what there is, because it will replace nothing. */
+        return false;
+    r->avoided |= usable & ~safe;
+    r->obstacle = r->obstacle ? r->obstacle : -TC_E_QUORUM_LOST;
+    return repairs;
+}
+
+/* Finds the positions that can take new fragments. Only an urgent round or a repair makes do with some of them. */
 static void choose_width(struct span_round *r)
 {
     const struct holder_group *g = r->target;
     enum holder_space limit = HOLDER_FULL;
     uint32_t missing;
+    bool narrows;
 
     for (const struct span_stripe *st = r->stripes; st; st = st->next) {
         if (g->shape.m * st->listed.group->shape.k > st->listed.group->shape.m * g->shape.k)
@@ -86,8 +119,9 @@ static void choose_width(struct span_round *r)
         r->avoided |= 1U << h->position;
         r->obstacle = h->status < 0 ? h->status : -TC_E_NOSPC;
     }
+    narrows = avoid_crowding(r) || r->urgent;
     missing = (uint32_t)__builtin_popcount(r->avoided);
-    r->k = g->shape.k - (r->urgent && missing < g->shape.k ? missing : 0);
+    r->k = g->shape.k - (narrows && missing < g->shape.k ? missing : 0);
 }
 
 static bool target_compresses(const struct span_round *r)
@@ -105,11 +139,11 @@ static bool is_narrowed(const struct span_round *r)
     return r->k < r->target->shape.k;
 }
 
-/* Whether nothing has been sealed in the stripe, and a silent holder now prevents that. */
+/* Whether nothing has been sealed in the stripe, and a silent holder or a crowded group now prevents that. */
 static bool is_interrupted(const struct span_round *r, const struct span_stripe *st)
 {
     const struct listed_stripe *l = &st->listed;
-    bool interrupted = false;
+    bool interrupted = !promise_kept_by(l);
 
     for (const struct holder *h = l->group->of; h < l->group->of + l->group->n; h++)
         interrupted = interrupted || (h->status < 0 && stripe_fragment_at(&l->header, h->position) >= 0);
@@ -154,11 +188,6 @@ static uint32_t keep_or_choose(struct span_round *r, struct span_stripe *st)
     }
     passed(r, n);
     return needed - st->kept;
-}
-
-static bool is_new(const struct span_version *v)
-{
-    return !v->highest && v->replica && v->settled && (v->idle || v->stub) && !v->dead;
 }
 
 /* Whether striping @n more blocks would save space or give them other disks. */

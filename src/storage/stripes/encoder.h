@@ -76,7 +76,7 @@ TC_MUST_CHECK int survey_replicas(struct span_round *r);
 uint32_t stripe_k_for(const struct span_round *r, uint32_t blocks);
 /* Writes @n versions as one stripe, which becomes their home. It leaves out those that it cannot read, and reorders the list. */
 TC_MUST_CHECK int stripe_write(struct span_round *r, struct span_version **versions, uint32_t n);
-/* Whether the stripe is complete. Unless this round has written it, its holders read their fragments. */
+/* Whether the stripe is complete and survives what is promised. Unless this round has written it, its holders read their fragments. */
 bool stripe_confirm(struct span_stripe *st);
 
 /* seal.c */

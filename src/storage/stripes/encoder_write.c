@@ -5,6 +5,7 @@
 #include "common/base/work.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/encoder.h"
+#include "storage/stripes/promise.h"
 
 #define FRAGMENT_BLOCKS_MIN ((128U << 10) / BLOCK_SIZE)
 
@@ -186,6 +187,8 @@ bool stripe_confirm(struct span_stripe *st)
     struct fiber *f = st->listed.group->f;
     const size_t mark = fiber_mark(f);
 
+    if (!promise_kept_by(&st->listed))
+        return false;
     if (!st->checked)
         (void)confirm(st, NULL);
     fiber_release(f, mark);
