@@ -144,6 +144,9 @@ START_TEST(drain_from_a_crowded_group)
 {
     crowd_a_zone();
     set_admin(first, STORE_DRAIN);
+    run_ms(RETRIES_MS);
+    ck_assert(only_fragment(ino, first).intact && !is_drained(first));
+    store_boot(node_at(beside_first()));
     AWAIT(is_drained(first));
 }
 END_TEST
@@ -161,7 +164,6 @@ START_TEST(new_code_for_a_crowded_group)
 }
 END_TEST
 
-/* The fragment would otherwise keep the node from becoming a member again. */
 START_TEST(full_disk_beside_a_crowded_group)
 {
     struct sim_disk *disk;
@@ -169,6 +171,9 @@ START_TEST(full_disk_beside_a_crowded_group)
     crowd_a_zone();
     disk = sim_node_disk(node_at(first)->node);
     sim_disk_set_limit(disk, sim_disk_used(disk));
+    run_ms(RETRIES_MS);
+    ck_assert(only_fragment(ino, first).intact);
+    store_boot(node_at(beside_first()));
     AWAIT(!fragments_seen(ino, first, NULL));
 }
 END_TEST

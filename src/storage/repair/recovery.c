@@ -118,7 +118,7 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum g
         r->done++;
     } else if (current && kind == WORK_DROP) {
         p->retry_at = env_now(s->env) + former_retry_ns(&p->former);
-        if (former_must_stay(&s->map->pgs[pg]))
+        if (former_must_stay(r, &s->map->pgs[pg]))
             want(r, pg, WORK_NONE);
     } else if (current) {
         if (p->routine)
@@ -384,7 +384,7 @@ static void survey(struct recovery *r)
             } else if (p->ready != pg->epoch)
                 want(r, i, WORK_BACKFILL);
         } else {
-            bool leave = p->former.remains == REMAINS_NONE || (former_must_stay(pg) && p->former.remains != REMAINS_UNKNOWN);
+            bool leave = p->former.remains == REMAINS_NONE || (p->former.remains != REMAINS_UNKNOWN && former_must_stay(r, pg));
 
             want(r, i, leave ? WORK_NONE : WORK_DROP);
         }

@@ -7,6 +7,9 @@
  * empty, and so that the status can name a node that keeps chunks.
  */
 #include "common/base/log.h"
+#include "common/base/test_rules.h"
+#include "common/base/work.h"
+#include "common/wire/survival.h"
 #include "storage/repair/recovery_int.h"
 
 #define RETRY_NS (500 * NS_PER_MS)
@@ -80,9 +83,23 @@ static void set_kept(struct recovery *r, uint64_t pg, uint32_t kept)
     f->kept = kept;
 }
 
-bool former_must_stay(const struct map_pg *pg)
+/* Whether the members survive less than promised, and more with this node (PROTOCOL 6.14). */
+static bool makes_up_for_members(const struct recovery *r, const struct map_pg *pg)
 {
-    return pg->n_next || pg->n < pg->quorums.n;
+    const struct survival promised = r->has_promised ? r->promised : survival_uniform(pg->quorums.n - 1);
+    struct domains nodes[SURVIVAL_MEMBERS_MAX];
+    uint64_t stores[SURVIVAL_MEMBERS_MAX];
+
+    memcpy(stores, pg->voters, pg->n * sizeof(*stores));
+    stores[pg->n] = r->s->id.store;
+    domains_in_map(r->s->map, stores, pg->n + 1, nodes);
+    work_count(WORK_GROUPS, pg->n);
+    return !survival_keeps(survival_of(nodes, pg->n, 1), survival_min(promised, survival_of(nodes, pg->n + 1, 1)));
+}
+
+bool former_must_stay(const struct recovery *r, const struct map_pg *pg)
+{
+    return pg->n_next || pg->n < pg->quorums.n || (TC_RULE(SPREAD_FIRST) && makes_up_for_members(r, pg));
 }
 
 void former_rejoined(struct recovery *r, uint64_t pg)
@@ -124,9 +141,16 @@ void recovery_beat(const struct storage_server *s, struct store_beat_req *req)
     holders_beat(&s->recovery->holders, req);
 }
 
-bool recovery_is_draining(const struct storage_server *s)
+/* A leader of an earlier release promises nothing, and would not move the replicas that this node waited for. */
+void recovery_set_promised(struct storage_server *s, struct survival promised)
 {
-    return s->recovery->draining;
+    struct recovery *r = s->recovery;
+    const bool lowered = !r->has_promised || !survival_keeps(promised, r->promised);
+
+    r->has_promised = true;
+    r->promised = promised;
+    if (lowered && r->n_pgs && r->n_held)
+        recovery_map_changed(s);
 }
 
 /* A node that is being drained will not be wanted again, and an operator is waiting for it. */

@@ -339,7 +339,7 @@ static int listing_end(struct pg_work *w)
         return w->status;
     if (w->kind != WORK_DROP && ok < heal_sources(pg))
         return -TC_E_NO_QUORUM;
-    if (w->kind == WORK_DROP && w->chunks && former_must_stay(pg))
+    if (w->kind == WORK_DROP && w->chunks && former_must_stay(w->r, pg))
         return -TC_E_BUSY;
     w->verifying = w->kind == WORK_BACKFILL && leaver_has_answered(w) && TC_RULE(VERIFY_STAYING);
     HASH_ITER(hh, w->chunks, d, tmp) {

@@ -93,6 +93,8 @@ struct recovery {
     uint32_t n_held;        /* groups with REMAINS_UNKNOWN or REMAINS_SOME */
     uint64_t n_kept;        /* the sum of former.kept */
     bool draining;          /* as the leader said last */
+    bool has_promised;
+    struct survival promised; /* likewise */
     bool leader_silent;     /* The last question about inodes timed out. */
     bool began_empty;       /* The data directory was new when this process started. */
     uint32_t healing;       /* chunks and batches under way, except in drops */
@@ -132,8 +134,8 @@ struct removal { /* deletes one chunk of a former replica, unless it must be kep
     void *arg;
 };
 void removal_start(struct removal *m);
-/* Whether the group is moving or has too few members, so that its former replicas are left alone. */
-bool former_must_stay(const struct map_pg *pg);
+/* Whether the group is moving, has too few members or survives too little, so that its former replicas are left alone. */
+bool former_must_stay(const struct recovery *r, const struct map_pg *pg);
 void former_set_remains(struct recovery *r, uint64_t pg, enum remains remains);
 void former_rejoined(struct recovery *r, uint64_t pg); /* The node is a member again, and its purge is over. */
 /* Takes the result of a WORK_DROP or WORK_SHED in the current epoch. Returns @status, or an error if chunks were kept. */

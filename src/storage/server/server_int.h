@@ -458,7 +458,7 @@ bool recovery_has_verified(const struct storage_server *s, const struct chunk_ke
 /* recovery_former.c */
 void recovery_beat(const struct storage_server *s, struct store_beat_req *req);
 void recovery_set_draining(struct storage_server *s, bool draining);
-bool recovery_is_draining(const struct storage_server *s);
+void recovery_set_promised(struct storage_server *s, struct survival promised);
 
 /* scrub.c, scrub_repair.c */
 void scrub_open(struct storage_server *s);

@@ -565,6 +565,7 @@ static void beat_on_reply(struct rpc_call *c, const struct rpc_reply *reply)
         node_space_on_beat(s, &res);
         leader_want_map(s, res.map_epoch);
         recovery_set_draining(s, res.draining);
+        recovery_set_promised(s, res.promised);
         server_gc_take(s, &res);
         beat_later(s, res.unknown);
     } else {

@@ -7,9 +7,9 @@
  */
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
-#include "common/store/space_marks.h"
 #include "common/wire/map_work.h"
-#include "storage/stripes/holders.h"
+#include "storage/repair/look.h"
+#include "storage/stripes/promise.h"
 
 #define RETRY_NS (500 * NS_PER_MS)
 enum {
@@ -27,6 +27,7 @@ struct tracked {
     bool due;        /* There is reason to expect former fragments. */
     bool unsearched; /* This member may have had another position before it started. */
     bool owed;       /* In this pause, the members have yet to get what they lack. */
+    bool spreading;  /* The successors have all its former fragments, which it keeps only for the sake of the promise. */
 };
 
 struct former_holder {
@@ -44,7 +45,9 @@ struct visit {
     struct storage_server *s;
     uint64_t pause;
     uint32_t last_resorts;
+    uint32_t absent; /* a bit for each position whose member has not answered */
     bool found, unfinished;
+    bool spreading, was_spreading;
 };
 
 struct retirement {
@@ -76,54 +79,12 @@ static bool is_former(const struct storage_server *s, const struct fragment_key 
     return g && key->position < g->n && (g->voters[key->position] != s->id.store || position_in(g, s->id.store) != key->position);
 }
 
-static uint32_t members_in_zone(const struct map *m, const struct map_pg *g, const char *zone)
-{
-    uint32_t n = 0;
-
-    for (uint8_t p = 0; p < g->n && zone[0]; p++) {
-        const struct map_store *member = map_store(m, g->voters[p]);
-
-        n += member && strcmp(member->zone, zone) == 0;
-    }
-    return n;
-}
-
-/* Whether the group would not survive the loss of some zone, and the planner could move one of its members into the zone of this node. */
-static bool awaits_spreading(const struct storage_server *s, const struct map_pg *g, struct layout_shape shape)
-{
-    const struct map *m = s->map;
-    bool crowded = false;
-
-    for (uint8_t p = 0; p < g->n; p++) {
-        const struct map_store *member = map_store(m, g->voters[p]);
-
-        crowded = crowded || (member && members_in_zone(m, g, member->zone) > shape.m);
-    }
-    if (!crowded || members_in_zone(m, g, s->zone) >= shape.m)
-        return false;
-    for (const struct map_store *node = m->stores; node < m->stores + m->n_stores; node++) {
-        if (strcmp(node->zone, s->zone) == 0 && node->state != STORE_REPLACED && !map_is_c1(g, node->store) &&
-            disk_kind_fits(classes_kind_of(m->classes, node->store), shape.disks))
-            return true;
-    }
-    return false;
-}
-
-/* The rule spread-first (PROTOCOL 23.8). It yields to a drain, and to a shortage of space, which could prevent the very move. */
-static bool protects_crowded_group(const struct holder_group *g)
-{
-    struct chunk_store_stats st;
-
-    if (!TC_RULE(SPREAD_FIRST) || recovery_is_draining(g->s) ||
-        !awaits_spreading(g->s, groups_find(groups_of_map(g->s->map), g->id), g->shape))
-        return false;
-    chunk_store_stats(g->s->cs, &st);
-    return st.space >= store_reclaim_below(st.total);
-}
-
 /* ---- One fragment. These return 0 when it is done, 1 if it must wait, or an error if the rest of its group should wait too. ---- */
 
-enum { LAST_RESORT = 2 }; /* It is unreadable here too, and the successor has a row. It waits only because the error may pass. */
+enum {
+    LAST_RESORT = 2, /* It is unreadable here too, and the successor has a row. It waits only because the error may pass. */
+    SPREADING = 3,   /* The successor has it, but the group survives less than promised. */
+};
 
 /* Finds the members' rows for the stripe of @row. The header is that of @row if they have none. */
 static int list_stripe(struct holder_group *g, const struct fragment_row *row, struct listed_stripe *out)
@@ -245,13 +206,24 @@ static int ask_successor(struct holder_group *g, const struct fragment_row *row)
     return r < 0 ? r : 1;
 }
 
-/* The first needed fragment ends the visit, so waiting costs little. A closed layout ends up with nothing but garbage. */
+static void skip_silent(struct holder_group *g)
+{
+    for (struct holder *m = g->of; m < g->of + g->n; m++)
+        m->status = look_would_wait(g->s, m->store) ? -TC_E_UNREACHABLE : 0;
+}
+
+/* The rule spread-first (PROTOCOL 23.8). Garbage goes all the same, because a closed layout may never be spread again. */
 static int keep_unless_garbage(struct holder_group *g, const struct fragment_row *row)
 {
     struct listed_stripe st;
-    const int r = list_stripe(g, row, &st);
+    int r;
 
-    return r < 0 || is_garbage(&st) ? r : -TC_E_AGAIN;
+    skip_silent(g);
+    r = list_stripe(g, row, &st);
+    if (r < 0 || is_garbage(&st) || !may_use(&st, row->key.position))
+        return r;
+    r = has_own(&st, st.intact, row->key.position) ? 0 : ask_successor(g, row);
+    return r == 0 ? SPREADING : r;
 }
 
 static int may_retire(void *arg, const struct fragment_row *row TC_UNUSED)
@@ -275,15 +247,33 @@ static int retire_fragment(struct fiber *f, void *arg)
     if (v->pause)
         r = hand_over(g, x->row);
     else
-        r = protects_crowded_group(g) ? keep_unless_garbage(g, x->row) : ask_successor(g, x->row);
+        r = promise_needs_former(g, x->row->key.position, v->absent) ? keep_unless_garbage(g, x->row) : ask_successor(g, x->row);
     if (r == 0 && !v->pause)
         r = fragment_drop(f, v->s->cs, &x->row->key, (struct fragment_guard){may_retire, g});
     v->unfinished = v->unfinished || r == 1;
     v->last_resorts += r == LAST_RESORT;
-    return MIN(r, 0);
+    v->spreading = v->spreading || r == SPREADING;
+    return r == SPREADING && v->was_spreading ? -TC_E_AGAIN : MIN(r, 0); /* One such fragment ends a repeated visit, to save listings. */
 }
 
 /* ---- One group ---- */
+
+/* Finds out which members answer, by a listing of the span of @row. */
+static int call_roll(struct fiber *f, struct visit *v, const struct fragment_row *row)
+{
+    struct holder_group *g = holder_group_new(f, v->s, row->key.group);
+    struct listed_stripe st;
+    int r;
+
+    if (!g)
+        return -TC_E_STALE_EPOCH;
+    skip_silent(g);
+    r = list_stripe(g, row, &st);
+    v->absent = 0;
+    for (const struct holder *m = g->of; m < g->of + g->n; m++)
+        v->absent |= (uint32_t)(m->in_c1 && (m->status < 0 || m->gap)) << m->position;
+    return r;
+}
 
 static int visit_rows(struct fiber *f, struct visit *v, uint64_t id, bool slowly)
 {
@@ -294,16 +284,19 @@ static int visit_rows(struct fiber *f, struct visit *v, uint64_t id, bool slowly
 
     while (r == 0 && page.more) {
         struct fiber_group workers = {.parent = f, .max = AT_ONCE};
+        bool called = v->pause;
 
         r = fragment_list(f, v->s->cs, &from, FRAGMENTS_OF_GROUP, &page);
         for (uint32_t i = 0; r == 0 && i < page.n; i++) {
             const struct retirement x = {v, &page.rows[i]};
 
             from = fragment_key_after(x.row->key);
-            if (is_former(v->s, &x.row->key)) {
-                v->found = true;
+            if (!is_former(v->s, &x.row->key))
+                continue;
+            r = called ? 0 : call_roll(f, v, x.row);
+            v->found = called = true;
+            if (r == 0)
                 r = fiber_group_start(&workers, retire_fragment, &x, sizeof(x));
-            }
         }
         r = fiber_group_wait(&workers, r);
         fiber_release(f, mark);
@@ -316,7 +309,7 @@ static int visit_rows(struct fiber *f, struct visit *v, uint64_t id, bool slowly
 /* The flags are cleared first, so that whatever sets one meanwhile causes another visit. */
 static void visit_group(struct fiber *f, struct former_holder *h, struct tracked *t)
 {
-    struct visit v = {.s = h->s, .pause = h->pause};
+    struct visit v = {.s = h->s, .pause = h->pause, .was_spreading = t->spreading};
     const struct tracked was = *t;
     bool failed;
 
@@ -325,6 +318,8 @@ static void visit_group(struct fiber *f, struct former_holder *h, struct tracked
     t = tracked_of(h, was.id);
     if (!t)
         return;
+    t->spreading = v.spreading && !v.unfinished && (!failed || was.spreading) && t->epoch == was.epoch;
+    failed = failed || v.spreading;
     t->last_resorts = failed || t->epoch != was.epoch || h->pause ? 0 : v.last_resorts;
     failed = failed || v.last_resorts;
     t->due = t->due || failed || (v.pause && v.found);
@@ -424,6 +419,7 @@ static struct tracked track(const struct former_holder *h, const struct tracked 
     if (t.epoch != it->group->epoch || pause != h->pause) {
         t.owed = pause && (t.owed || t.due || t.unsearched || (stored && position != NO_POSITION && !map_is_c1(it->group, h->s->id.store)));
         t.retry_at = t.last_resorts = t.failures = 0;
+        t.spreading = false;
     }
     t.epoch = it->group->epoch;
     t.position = position;
