@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements class_needs.h by counting the nodes as the leader does for a drain (PROTOCOL 23.3). */
+/* Implements class_needs.h by judging the nodes as the leader does for a drain (PROTOCOL 6.14 and 23.3). */
 #include "admin/class_needs.h"
 
+#include "admin/report.h"
 #include "common/base/units.h"
 #include "common/env/resolver.h"
 #include "common/status/holder_sets.h"
@@ -19,18 +20,12 @@ static bool remains(const struct status_node *n, const struct departure *d, cons
     return n->state == NODE_UP && n->admin == ADMIN_IN && !(n->flags & unfit) && fits(n, disks) && !d->leaves(n, d->arg);
 }
 
-/* Counts the nodes that remain for @disks, but at most @per_host on each server. */
-static uint32_t count_remaining(const struct meta_status *leader, const struct departure *d, const char *disks, uint32_t per_host)
+uint32_t class_takers(const struct meta_status *leader, const struct departure *d, const char *disks)
 {
     uint32_t count = 0;
 
-    STATUS_FOREACH(n, leader->nodes) {
-        uint32_t before = 0;
-
-        for (const struct status_node *other = leader->nodes.items; per_host != UINT32_MAX && other < n; other++)
-            before += endpoint_same_host(other->endpoint, n->endpoint) && remains(other, d, disks);
-        count += before < per_host && remains(n, d, disks);
-    }
+    STATUS_FOREACH(n, leader->nodes)
+        count += remains(n, d, disks);
     return count;
 }
 
@@ -50,28 +45,111 @@ static bool is_member(const struct meta_status *leader, const struct status_node
     return false;
 }
 
+/* Returns words such as "the class archive", which the caller frees. */
+static char *table_name(const struct status_layout *l)
+{
+    return tc_asprintf("%s%s%s", l->closed ? "an earlier layout of " : "", *l->name ? "the class " : "a removed class", l->name);
+}
+
 static char *table_needs(const struct meta_status *leader, const struct departure *d, const struct status_layout *l, const char *table)
 {
-    const char *whose = l->closed ? "an earlier layout of " : "", *owner = *l->name ? "the class " : "a removed class", *disks = l->disks;
-    const uint32_t width = l->k + l->m, per_host = table ? l->m : 1;
+    const uint32_t width = l->k + l->m, left = class_takers(leader, d, l->disks);
     bool affected = false;
-    uint32_t left;
+    char *name, *text;
 
     STATUS_FOREACH(n, leader->nodes) {
         if (d->leaves(n, d->arg) && !(l->closed && n->state == NODE_DOWN))
-            affected = affected || fits(n, disks) || is_member(leader, n, l, table);
+            affected = affected || fits(n, l->disks) || is_member(leader, n, l, table);
     }
-    if (!affected)
+    if (!affected || left >= width)
         return NULL;
-    left = count_remaining(leader, d, disks, UINT32_MAX);
-    if (left < width)
-        return tc_asprintf("%s%s%s needs %u %s nodes, and only %u would remain", whose, owner, l->name, width, *disks ? disks : "storage",
-                           left);
-    if (d->spread && count_remaining(leader, d, disks, per_host) < width)
-        return tc_asprintf("%s%s%s needs %u %s nodes with at most %u on each server, and too few servers would remain", whose, owner,
-                           l->name, width, *disks ? disks : "storage", per_host);
-    return NULL;
+    name = table_name(l);
+    text = tc_asprintf("%s needs %u %s nodes, and only %u would remain", name, width, *l->disks ? l->disks : "storage", left);
+    free(name);
+    return text;
 }
+
+/* ---- Promises ---- */
+
+/* The nodes of a server that leaves are also counted by their host if they have no zone. The caller frees the array. */
+static struct domains *label_nodes(const struct meta_status *leader, const struct departure *d)
+{
+    struct site *sites = tc_calloc(leader->nodes.n + 1, sizeof(*sites));
+    struct domains *labels = tc_calloc(leader->nodes.n + 1, sizeof(*labels));
+    char (*hosts)[HOST_MAX_BYTES] = tc_calloc(leader->nodes.n + 1, sizeof(*hosts));
+
+    for (size_t i = 0; i < leader->nodes.n; i++) {
+        const struct status_node *n = &leader->nodes.items[i];
+
+        sites[i] = (struct site){*n->zone || !d->spread ? n->zone : report_host(n->endpoint, hosts[i]), n->endpoint, n->shared_device};
+    }
+    domains_find(sites, (uint32_t)leader->nodes.n, labels);
+    free(sites);
+    free(hosts);
+    return labels;
+}
+
+/* The most that the table can survive before or @after the departure. */
+static struct survival best_case(const struct meta_status *leader, const struct departure *d, const struct status_layout *l,
+                                 const char *table, bool after)
+{
+    struct domains *labels = label_nodes(leader, d);
+    struct survival best;
+    uint32_t count = 0;
+
+    for (size_t i = 0; i < leader->nodes.n; i++) {
+        const struct status_node *n = &leader->nodes.items[i];
+        const bool leaves = d->leaves(n, d->arg), stays = d->spread ? remains(n, d, "") : !leaves && n->admin != ADMIN_DRAIN;
+
+        if ((stays || (leaves && !after)) && (fits(n, l->disks) || is_member(leader, n, l, table)))
+            labels[count++] = labels[i];
+    }
+    best = survival_best(labels, count, l->k + l->m, l->k);
+    best.disks = table ? best.disks : best.machines;
+    free(labels);
+    return best;
+}
+
+static void weigh_table(const struct meta_status *leader, const struct departure *d, const struct status_layout *l, const char *table,
+                        struct weakening *worst)
+{
+    const struct survival before = best_case(leader, d, l, table, false), after = best_case(leader, d, l, table, true);
+    const struct survival promised = !table ? before : l->promised.present ? survival_from_status(&l->promised) : survival_uniform(1);
+    const struct survival owed = survival_min(before, promised);
+    const enum domain_level level = survival_shortfall(after, survival_min(owed, survival_uniform(d->accepts - 1)));
+    char *name;
+
+    if (level == DOMAIN_LEVELS || (worst->text && worst->survived <= survival_level(after, level)))
+        return;
+    free(worst->text);
+    name = table ? table_name(l) : tc_strdup("replicated data");
+    worst->survived = survival_level(after, level);
+    worst->text = tc_asprintf("%s would survive the loss of %u %s%s instead of %u", name, worst->survived, domain_level_name(level),
+                              plural(worst->survived), survival_level(owed, level));
+    free(name);
+}
+
+static struct status_layout replicas_of(const struct meta_status *leader)
+{
+    return (struct status_layout){.name = CLASS_DEFAULT_NAME, .k = 1, .m = leader->n - 1, .disks = leader->default_disks};
+}
+
+struct weakening class_weakening(const struct meta_status *leader, const struct departure *d)
+{
+    const struct status_layout replicas = replicas_of(leader);
+    struct weakening worst = {0};
+
+    if (!holder_sets_valid(leader) || leader->n < 1 || leader->n > PG_VOTERS_MAX)
+        return worst;
+    for (size_t i = 0; i < leader->layouts.n; i++) {
+        if (*leader->holder_sets.tables.items[i]) /* Only then has its code been checked. */
+            weigh_table(leader, d, &leader->layouts.items[i], leader->holder_sets.tables.items[i], &worst);
+    }
+    weigh_table(leader, d, &replicas, NULL, &worst);
+    return worst;
+}
+
+/* ---- Space ---- */
 
 /*
  * Returns a lower bound for the space that the layouts on the disks of @of would lack. A node takes at most one fragment of each stripe,
@@ -96,7 +174,7 @@ static uint64_t missing_bytes(const struct meta_status *leader, const struct dep
         else if (n->state == NODE_UP && n->admin != ADMIN_DRAIN && fits(n, of->disks))
             needed -= MIN(needed, MIN(per_node, n->free + n->fragment_bytes));
     }
-    return moves && count_remaining(leader, d, of->disks, UINT32_MAX) >= of->k + of->m ? needed : 0;
+    return moves && class_takers(leader, d, of->disks) >= of->k + of->m ? needed : 0;
 }
 
 char *class_lacks_space(const struct meta_status *leader, const struct departure *d)
@@ -114,7 +192,7 @@ char *class_lacks_space(const struct meta_status *leader, const struct departure
 
 char *class_needs(const struct meta_status *leader, const struct departure *d)
 {
-    const struct status_layout replicas = {.name = CLASS_DEFAULT_NAME, .k = 1, .m = leader->n - 1, .disks = leader->default_disks};
+    const struct status_layout replicas = replicas_of(leader);
     char *reason = *replicas.disks ? table_needs(leader, d, &replicas, NULL) : NULL;
 
     for (size_t i = 0; !reason && i < MIN(leader->layouts.n, leader->holder_sets.tables.n); i++)

@@ -7,9 +7,20 @@
 struct departure {
     bool (*leaves)(const struct status_node *n, const void *arg);
     const void *arg;
-    bool spread; /* The remaining nodes must also be on enough servers to tolerate the failure of one. */
+    bool spread;      /* A whole server leaves, and only the nodes that can take data at once count as remaining. */
+    uint32_t accepts; /* as in node_admin_req */
 };
 
+struct weakening {
+    char *text;        /* such as "the class archive would survive the loss of 1 machine instead of 2"; the caller frees it */
+    uint32_t survived; /* the number that an operator would have to accept */
+};
+
+/* Finds the table that would survive least among those that would break their promise. The text is NULL if there is none. */
+struct weakening class_weakening(const struct meta_status *leader, const struct departure *d);
+
+/* Counts the remaining nodes with @disks, which is empty for any kind, that can take data at once. */
+uint32_t class_takers(const struct meta_status *leader, const struct departure *d, const char *disks);
 /* Returns a clause such as "the class archive needs 6 hdd nodes, and only 5 would remain", which the caller frees, or NULL. */
 char *class_needs(const struct meta_status *leader, const struct departure *d);
 /* The same if enough nodes would remain, but their disks are too small. Only the commands check this. */

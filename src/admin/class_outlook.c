@@ -2,8 +2,10 @@
 /* Implements class_outlook.h. */
 #include "admin/class_outlook.h"
 
+#include <limits.h>
+
 #include "admin/status_documents.h"
-#include "admin/tolerance.h"
+#include "admin/topology.h"
 #include "common/status/holder_sets.h"
 
 const struct layout_shape class_codes[CLASS_CODES] = {{.k = 4, .m = 2}, {.k = 3, .m = 2}, {.k = 2, .m = 2}, {.k = 2, .m = 1}};
@@ -70,43 +72,39 @@ static uint32_t most_holders(const struct candidate *nodes, const struct class_p
     uint32_t n = 0;
 
     for (uint32_t i = 0; i < preview->nodes.n && n < PG_VOTERS_MAX; i++) {
-        uint32_t in_zone = 0, on_machine = 0;
+        uint32_t in_zone = 0, on_machine = 0, on_device = 0;
 
         if (nodes[i].domain != domain)
             continue;
         for (uint32_t k = 0; k < n; k++) {
             in_zone += chosen[k]->zone == nodes[i].planned->zone;
             on_machine += chosen[k]->machine == nodes[i].planned->machine;
+            on_device += chosen[k]->device == nodes[i].planned->device;
         }
-        if (!preview->per_zone || (in_zone < preview->per_zone && on_machine < preview->per_machine))
+        if (!preview->per_zone ||
+            (in_zone < preview->per_zone && on_machine < preview->per_machine && (!preview->per_device || on_device < preview->per_device)))
             chosen[n++] = nodes[i].planned;
     }
     return n;
 }
 
-/* Lets the domains with the most holders fail first, until @parity fragments are lost. @with_holders[n] domains have n holders each. */
-static struct failure_domains lose_largest_first(const uint32_t with_holders[PG_VOTERS_MAX + 1], uint32_t parity)
-{
-    struct failure_domains domains = {0};
-    uint32_t lost = 0;
-
-    for (uint32_t holders = PG_VOTERS_MAX; holders > 0; holders--) {
-        for (uint32_t i = 0; i < with_holders[holders]; i++) {
-            lost += holders;
-            domains.count++;
-            domains.survived += lost <= parity;
-        }
-    }
-    return domains;
-}
-
+/* The worst group has as many members as it may in the domains that may have the most. */
 static struct failure_domains count_losses(const struct candidate *nodes, const struct class_preview_res *preview, uint32_t parity)
 {
-    uint32_t with_holders[PG_VOTERS_MAX + 1] = {0};
+    uint32_t with_holders[PG_VOTERS_MAX + 1] = {0}, n = 0;
+    struct domains worst[SURVIVAL_MEMBERS_MAX];
+    struct failure_domains result = {0};
 
     for (uint32_t i = 0; i < preview->nodes.n; i++)
         with_holders[most_holders(nodes, preview, i)]++;
-    return lose_largest_first(with_holders, parity);
+    for (uint32_t holders = PG_VOTERS_MAX; holders > 0; holders--) {
+        for (uint32_t i = 0; i < with_holders[holders]; i++, result.count++) {
+            for (uint32_t k = 0; k < holders && n <= parity; k++)
+                worst[n++].of[DOMAIN_MACHINE] = result.count;
+        }
+    }
+    result.survived = n > parity ? (uint32_t)survival_at(worst, n, n - parity, DOMAIN_MACHINE) : result.count;
+    return result;
 }
 
 static struct failure_domains judge(struct candidate *nodes, const struct class_preview_res *preview, uint32_t parity,
@@ -117,6 +115,7 @@ static struct failure_domains judge(struct candidate *nodes, const struct class_
 
     if_equal.per_zone = preview->tightest_per_zone;
     if_equal.per_machine = preview->tightest_per_machine;
+    if_equal.per_device = preview->tightest_per_device;
     find_domains(nodes, preview->nodes.n, together);
     domains = count_losses(nodes, preview, parity);
     domains.survived_if_equal = MAX(domains.survived, count_losses(nodes, &if_equal, parity).survived);
@@ -188,97 +187,28 @@ const struct class_outlook *class_suggest(const struct class_outlook outlooks[CL
     return best;
 }
 
-/* How many machines a group can lose if it needs @k of its @n members. The machine of a member that does not count is empty. */
-static uint32_t losses_survived(const char *const *machines, uint32_t n, uint32_t k)
-{
-    uint32_t holders[PG_VOTERS_MAX] = {0}, with_holders[PG_VOTERS_MAX + 1] = {0}, left = 0;
-
-    for (uint32_t i = 0; i < n; i++) {
-        uint32_t first = 0;
-
-        if (!*machines[i])
-            continue;
-        while (strcmp(machines[first], machines[i]) != 0)
-            first++;
-        holders[first]++;
-        left++;
-    }
-    for (uint32_t i = 0; i < PG_VOTERS_MAX; i++)
-        with_holders[holders[i]]++;
-    return left < k ? 0 : lose_largest_first(with_holders, left - k).survived;
-}
-
-/* @machines has a name for each of `holder_sets.nodes`, which is empty unless the node is up and has all its fragments. */
-static uint32_t group_survives(const struct status_layout *l, const struct holder_set *set, char (*machines)[MACHINE_NAME_SIZE])
-{
-    const char *members[PG_VOTERS_MAX];
-
-    for (uint32_t i = 0; i < l->k + l->m; i++)
-        members[i] = machines[set->members[i]];
-    return losses_survived(members, l->k + l->m, l->k);
-}
-
-/* Striped data also needs one replica with its stubs. */
-static uint32_t stubs_survive(const struct meta_status *leader)
-{
-    uint32_t survived = UINT32_MAX;
-
-    STATUS_FOREACH(set, leader->sets) {
-        const uint32_t n = (uint32_t)MIN(set->current.nodes.n, (size_t)PG_VOTERS_MAX);
-        char machines[PG_VOTERS_MAX][MACHINE_NAME_SIZE] = {0};
-        const char *members[PG_VOTERS_MAX];
-
-        for (uint32_t i = 0; i < n; i++) {
-            const struct status_node *node = status_find_node(leader, set->current.nodes.items[i]);
-
-            if (node && node->state == NODE_UP)
-                tolerance_machine_of(leader, node->endpoint, node->machine, machines[i]);
-            members[i] = machines[i];
-        }
-        if (n) /* The row without nodes stands for the holder groups. */
-            survived = MIN(survived, losses_survived(members, n, 1));
-    }
-    return survived;
-}
-
-static bool lacks_fragments(const struct meta_status *leader, uint32_t node)
-{
-    STATUS_FOREACH(p, leader->protection.problems) {
-        if (p->code == PROBLEM_NODE_LACKS_FRAGMENTS && p->subject.id == node)
-            return true;
-    }
-    return false;
-}
-
 int class_machines_survived(const struct meta_status *leader, const char *name)
 {
-    char (*machines)[MACHINE_NAME_SIZE];
-    uint32_t survived = UINT32_MAX, stubs;
+    int survived = INT_MAX;
+    struct topology t;
 
     if (leader->stores_unheard || !holder_sets_valid(leader))
         return -1;
-    machines = tc_calloc(leader->holder_sets.nodes.n + 1, sizeof(*machines));
-    for (size_t i = 0; i < leader->holder_sets.nodes.n; i++) {
-        const struct status_node *n = status_find_node(leader, leader->holder_sets.nodes.items[i]);
+    topology_init(&t, leader, NULL, UINT64_MAX);
+    for (struct daemon *d = t.daemons + t.n_servers; d < t.daemons + t.n_daemons; d++) /* These still have what they have stored. */
+        d->fault = d->node->state == NODE_UP && d->fault != fault_catching_up && !node_has_flag(d->node, NODE_DISK_ERROR) ? NULL : d->fault;
+    for (const struct set *set = t.holders; set && set < t.holders + t.n_holders; set++) {
+        const struct status_layout *l = set->layout;
 
-        if (n && n->state == NODE_UP && !lacks_fragments(leader, n->node))
-            tolerance_machine_of(leader, n->endpoint, n->machine, machines[i]);
+        if (strcmp(l->name, name) == 0 && !(l->closed && l->has.stored && !l->stored))
+            survived = MIN(survived, topology_survives(&t, &set->current, l->k));
     }
-    for (size_t i = 0; i < leader->layouts.n; i++) {
-        const struct status_layout *l = &leader->layouts.items[i];
-        const char *table = leader->holder_sets.tables.items[i];
-        struct holder_set set;
-
-        if (strcmp(l->name, name) != 0 || (l->closed && l->has.stored && !l->stored))
-            continue;
-        while (holder_set_read(&table, leader, l, &set))
-            survived = MIN(survived, group_survives(l, &set, machines));
+    for (size_t i = 0; survived != INT_MAX && i < t.n_sets; i++) { /* Striped data also needs one replica with its stubs. */
+        if (t.sets[i].current.n)                                   /* The row without nodes stands for the holder groups. */
+            survived = MIN(survived, topology_survives(&t, &t.sets[i].current, 1));
     }
-    free(machines);
-    if (survived == UINT32_MAX)
-        return -1;
-    stubs = stubs_survive(leader);
-    return (int)MIN(survived, stubs);
+    topology_fini(&t);
+    return survived == INT_MAX ? -1 : MAX(survived, 0);
 }
 
 bool class_copies_help(const struct meta_status *leader, uint32_t m, const char *disks)

@@ -35,7 +35,7 @@ struct class_outlook class_outlook_of(struct layout_shape shape, const struct cl
 /* Chooses among the outlooks of class_codes. If all are refused, it returns the last, which needs the least. */
 const struct class_outlook *class_suggest(const struct class_outlook outlooks[CLASS_CODES]);
 
-/* How many machines the stripes and stubs of a class can lose besides the nodes that are down or lack fragments, or -1 if unknown. */
+/* How many machines the stripes and stubs of a class can lose besides the nodes that are down or may lack data, or -1 if unknown. */
 int class_machines_survived(const struct meta_status *leader, const char *name);
 
 /* Whether 1 + @m whole copies on @disks, which is empty for any kind, save space or have other disks than the class default. */

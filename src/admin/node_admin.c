@@ -22,6 +22,8 @@ static char *refusal(uint32_t node, int err)
     case TC_E_BUSY:
         return tc_asprintf("refused: storage node %u still holds placement groups; drain it first (a node that stays down is rebuilt "
                            "elsewhere automatically if there is a spare node)", node);
+    case TC_E_VERSION:
+        return tc_strdup("refused: a storage class can accept less protection only when all metadata servers have been upgraded");
     case TC_E_NO_QUORUM:
         return tc_strdup("no metadata leader responds; see `tercet status`");
     default:
@@ -61,7 +63,24 @@ static bool is_node(const struct status_node *n, const void *node)
     return n == node;
 }
 
-/* The message for a BUSY or QUORUM_LOST that is due to a storage class, or NULL. */
+static char *promise_refusal(const struct meta_status *leader, const struct status_node *n, enum node_action verb)
+{
+    const struct weakening w = class_weakening(leader, &(struct departure){.leaves = is_node, .arg = n});
+    char *text = w.text ? tc_asprintf("refused: without storage node %u, %s; add a disk to its server first, or accept that with `tercet "
+                                      "node %s %u --survive=%u`", n->node, w.text, verb == NODE_DRAIN ? "drain" : "remove", n->node,
+                                      w.survived) : NULL;
+
+    free(w.text);
+    return text;
+}
+
+/* Whether as many nodes as there are replicas would be able to take data without @leaving. */
+static bool enough_takers(const struct meta_status *leader, const struct status_node *leaving)
+{
+    return class_takers(leader, &(struct departure){.leaves = is_node, .arg = leaving}, "") >= leader->n;
+}
+
+/* The message for a BUSY or QUORUM_LOST that is due to a storage class or a promise, or NULL. */
 static char *class_refusal(const struct meta_status *leader, const struct status_node *n, enum node_action verb, int err)
 {
     char *need, *text;
@@ -78,7 +97,7 @@ static char *class_refusal(const struct meta_status *leader, const struct status
     text = need ? tc_asprintf("refused: %s without storage node %u; add a node first (nodes that are down, drained, in maintenance, "
                               "failing or nearly full do not count)", need, n->node) : NULL;
     free(need);
-    return text;
+    return text || !enough_takers(leader, n) ? text : promise_refusal(leader, n, verb);
 }
 
 static char *space_refusal(const struct meta_status *leader, const struct status_node *n)
@@ -122,10 +141,11 @@ static const uint32_t admin_of[] = {
 
 /* Each of these requests sets a state, so sending it twice does no harm. */
 static struct node_admin_result say(struct fiber *f, struct tool_members *m, const struct leader_search *search, uint32_t node,
-                                    enum node_action verb)
+                                    enum node_action verb, uint32_t accepts)
 {
-    const struct leader_request req = {.type = MSG_NODE_ADMIN, .body = &(struct node_admin_req){.node = node, .admin = admin_of[verb]},
-                                       .search = *search, .transient_ms = verb == NODE_REPLACE ? NEWCOMER_MS : 0};
+    const struct node_admin_req body = {.node = node, .admin = admin_of[verb], .accepts = accepts};
+    const struct leader_request req = {.type = MSG_NODE_ADMIN, .body = &body, .search = *search,
+                                       .transient_ms = verb == NODE_REPLACE ? NEWCOMER_MS : 0};
     struct leader_reply reply;
     int err = leader_ask(f, m, &req, &reply);
 
@@ -187,6 +207,12 @@ static void explain(struct fiber *f, struct tool_members *m, const struct leader
 
 struct node_admin_result node_admin_ask(struct fiber *f, const struct tool_members *m, uint32_t node, enum node_action verb)
 {
+    return node_admin_accept(f, m, node, verb, 0);
+}
+
+struct node_admin_result node_admin_accept(struct fiber *f, const struct tool_members *m, uint32_t node, enum node_action verb,
+                                           uint32_t accepts)
+{
     const struct leader_search search = {.limits.until = leader_deadline(f->env, m)};
     struct node_admin_result result = {0};
     struct tool_members own;
@@ -195,7 +221,7 @@ struct node_admin_result node_admin_ask(struct fiber *f, const struct tool_membe
     if (verb != NODE_ADD && verb != NODE_REPLACE)
         result = check(f, &own, &search, node, verb);
     if (!result.text)
-        result = say(f, &own, &search, node, verb);
+        result = say(f, &own, &search, node, verb, accepts);
     if (result.err == -TC_E_QUORUM_LOST || result.err == -TC_E_BUSY)
         explain(f, &own, &search, node, verb, &result);
     tool_members_fini(&own);
@@ -212,6 +238,7 @@ static void look_drain(struct node_progress *p, const struct meta_status *leader
     if (p->off)
         return;
     p->stuck = leader->placement.stuck;
+    p->withheld = leader->placement.withheld;
     p->stuck_for = p->stuck && !leader->placement.waiting && !n->leaving ? p->stuck_for + 1 : 0;
     p->waiting_for = left && p->begun && p->done == p->first - MIN(p->first, left) && leader->placement.idle ? p->waiting_for + 1 : 0;
     p->fresh = true;

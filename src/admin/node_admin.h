@@ -31,6 +31,9 @@ struct node_admin_result {
 
 /* Requests the action @verb for @node. */
 struct node_admin_result node_admin_ask(struct fiber *f, const struct tool_members *m, uint32_t node, enum node_action verb);
+/* The same for a drain or removal that may lower the fault tolerance, as far as @accepts of node_admin_req says. */
+struct node_admin_result node_admin_accept(struct fiber *f, const struct tool_members *m, uint32_t node, enum node_action verb,
+                                           uint32_t accepts);
 
 /* The progress of an action that moves data. Initialize @node and @verb, and set the rest to zero. */
 struct node_progress {
@@ -38,6 +41,7 @@ struct node_progress {
     enum node_action verb;     /* NODE_ADD, NODE_DRAIN or NODE_REPLACE */
     uint64_t done, of, moving; /* placement groups that are finished, in total, and being copied */
     uint64_t stuck;            /* placement groups in the whole cluster that have no node to move to */
+    uint64_t withheld;         /* those of them that have one, but would then survive fewer failures */
     uint64_t kept;             /* chunks and fragments that a draining node cannot give up; see node_kept_text() */
     unsigned stuck_for;        /* the number of consecutive updates in which the drain was stuck */
     unsigned waiting_for;      /* the same, for a drain that only waited for other nodes to verify their replicas */

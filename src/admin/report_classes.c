@@ -4,9 +4,12 @@
 
 #include "admin/class_outlook.h"
 #include "admin/report.h"
+#include "common/wire/survival.h"
 
 #define SUGGEST_FROM_PERCENT 50
 #define WARN_FROM_PERCENT 85 /* as for the cluster */
+#define CURE_SPREAD \
+    "start or replace the storage nodes that are down, and add disks or free up space on the servers that have the fewest fragments"
 
 struct class_stall class_stall_of(const struct status_class *c)
 {
@@ -14,6 +17,8 @@ struct class_stall class_stall_of(const struct status_class *c)
         return (struct class_stall){"its disks are full", CURE_CLASS_DISKS};
     if (c->waits & (STATUS_BIT(CLASS_WAIT_HOLDER_DOWN) | STATUS_BIT(CLASS_WAIT_NODE_DOWN)))
         return (struct class_stall){"a storage node is down or missing", "start or replace the storage nodes that are down"};
+    if (c->waits & STATUS_BIT(CLASS_WAIT_CROWDED))
+        return (struct class_stall){"it would survive fewer failures there than the class promises", CURE_SPREAD};
     if (c->waits & STATUS_BIT(CLASS_WAIT_TRANSITION))
         return (struct class_stall){"its groups are moving", "no action is needed; it continues when they have moved"};
     if (c->waits & STATUS_BIT(CLASS_WAIT_PAUSED))
@@ -43,6 +48,25 @@ static void check_fill(struct report *r, const struct status_class *c)
             ->cure = CURE_CLASS_DISKS;
 }
 
+/* Nodes that are down are reported separately, so this is about where the fragments are. */
+static void check_promise(struct report *r, const struct status_layout *l, bool down)
+{
+    const struct survival survives = survival_from_status(&l->survives), promised = survival_from_status(&l->promised);
+    const enum domain_level level = survival_shortfall(survives, promised);
+    const uint32_t survived = survival_level(survives, level);
+    struct status_problem *p;
+
+    if (!l->survives.present || level == DOMAIN_LEVELS || !*l->name || (l->closed && l->has.stored && !l->stored))
+        return;
+    p = problem_add(r, PROBLEM_CLASS_CROWDED, 0, "%sthe class %s survives the loss of %u %s%s instead of %u, because too many fragments "
+                    "share one; until they are spread, data keeps its replicas and drains wait", l->closed ? "the earlier code of " : "",
+                    l->name, survived, domain_level_name(level), plural(survived), survival_level(promised, level));
+    if (r->leader->holder_groups.moving && !down)
+        p->cure = "no action is needed while its holder groups are moving; do not stop any machine until then";
+    else
+        p->cure = report_text(r, CURE_SPREAD "; or accept it with `tercet class edit %s --survive=%u`", l->name, survived);
+}
+
 void report_classes(struct report *r)
 {
     const struct meta_status *leader = r->leader;
@@ -55,11 +79,14 @@ void report_classes(struct report *r)
         problem_add(r, PROBLEM_DELETIONS_PAUSED, 0, "storage classes free no space of overwritten or moved data, because a restore or "
                     "recovery has paused that")
             ->cure = down ? "start or remove the storage nodes that are down, " CURE_CLASS_RESUME : CURE_CLASS_RESUME;
+    STATUS_FOREACH(l, leader->layouts)
+        check_promise(r, l, down);
     STATUS_FOREACH(c, leader->classes) {
         check_fill(r, c);
         if (c->stalled && c->id != CLASS_DEFAULT)
-            problem_add(r, PROBLEM_MIGRATION_STALLED, 0, "%s cannot move into the class %s, because %s",
-                        c->pending + c->recoding ? format_bytes(c->pending + c->recoding, size) : "data", c->name, class_stall_of(c).cause)
+            problem_add(r, PROBLEM_MIGRATION_STALLED, 0, "%s cannot move into the class %s, because %s%s",
+                        c->pending + c->recoding ? format_bytes(c->pending + c->recoding, size) : "data", c->name, class_stall_of(c).cause,
+                        leader->placement.spilling ? "; meanwhile, replicas use all kinds of disk" : "")
                 ->cure = class_stall_of(c).action;
     }
     if (leader->unreadable_spans)

@@ -292,6 +292,9 @@ void report_storage(struct report *r)
     report_relay(r, &leader->unreachable);
     check_pgs(r, absent);
     check_holders(r, absent);
+    if (leader->placement.withheld)
+        problem_add(r, PROBLEM_MOVES_WITHHELD, 0, "%" PRIu64 " groups stay on storage nodes that are being drained or have the wrong kind "
+                    "of disk, because they would survive fewer failures on the nodes that can take them", leader->placement.withheld);
     if (leader->unclean)
         problem_add(r, PROBLEM_FILES_UNCLEAN, 0, "%" PRIu64 " files are unclean: a client disconnected while writing to them",
                     leader->unclean);

@@ -9,6 +9,7 @@
 #include "admin/report.h"
 #include "common/env/resolver.h"
 #include "common/status/holder_sets.h"
+#include "common/wire/survival.h"
 
 #define SERVER_SILENT_MS 1000 /* or two election timeouts, if that is longer */
 #define SERVER_BEHIND_MS 3000 /* that an entry has been waiting for a follower's disk */
@@ -240,7 +241,7 @@ static void read_holders(struct topology *t, const struct status_layout *layout,
     while (holder_set_read(&text, t->leader, layout, &from)) {
         struct set *set = &t->holders[t->n_holders++];
 
-        *set = (struct set){0};
+        *set = (struct set){.layout = layout};
         for (uint32_t i = 0; i < from.n; i++) {
             struct replicas *to = i < layout->k + layout->m ? &set->current : &set->next;
             const uint32_t daemon = daemon_of(t, t->leader->holder_sets.nodes.items[from.members[i]]);
@@ -266,6 +267,8 @@ void topology_init(struct topology *t, const struct meta_status *leader, const s
         d->fault = d->node ? node_fault(leader, d->node) : server_fault(leader, d->member, answers);
         d->fault = d->fault ? d->fault : topology_stale(d, heard_within_ms);
         tolerance_machine_of(leader, from->endpoint, from->machine, d->machine);
+        while (strcmp(t->daemons[d->first_on_machine].machine, d->machine) != 0)
+            d->first_on_machine++;
     }
     STATUS_FOREACH(p, leader->protection.problems) {
         if (p->code == PROBLEM_NODE_LACKS_FRAGMENTS && daemon_of(t, p->subject.id) != NOBODY)
@@ -281,7 +284,7 @@ void topology_init(struct topology *t, const struct meta_status *leader, const s
     STATUS_FOREACH(from, leader->sets) {
         struct set *set = &t->sets[t->n_sets++];
 
-        *set = (struct set){from->pgs, read_set(t, &from->current), read_set(t, &from->next)};
+        *set = (struct set){.pgs = from->pgs, .current = read_set(t, &from->current), .next = read_set(t, &from->next)};
         for (uint32_t k = 0; k < set->current.n; k++)
             t->replaced = t->replaced || set->current.daemons[k] == NOBODY;
     }
@@ -367,13 +370,21 @@ static bool will_have_leader(const struct topology *t, unsigned voters)
     return leader_is_left || any;
 }
 
+int topology_survives(const struct topology *t, const struct replicas *set, uint32_t needed)
+{
+    struct domains left[PG_VOTERS_MAX];
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < set->n; i++) {
+        if (set->daemons[i] != NOBODY && counts(&t->daemons[set->daemons[i]]))
+            left[n++].of[DOMAIN_MACHINE] = t->daemons[set->daemons[i]].first_on_machine;
+    }
+    return survival_at(left, n, needed, DOMAIN_MACHINE);
+}
+
 bool topology_has_quorum(const struct topology *t, const struct replicas *set)
 {
-    uint32_t left = 0;
-
-    for (uint32_t i = 0; i < set->n; i++)
-        left += set->daemons[i] != NOBODY && counts(&t->daemons[set->daemons[i]]);
-    return left >= set->quorum;
+    return !set->quorum || topology_survives(t, set, set->quorum) >= 0;
 }
 
 bool topology_first_of_zone(const struct topology *t, uint32_t i, bool among_lost)

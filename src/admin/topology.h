@@ -15,6 +15,7 @@ struct daemon {
     const char *endpoint;
     const char *fault; /* why it does not count towards a quorum, or NULL */
     uint32_t id;
+    uint32_t first_on_machine; /* the index of a daemon */
     bool votes; /* it votes in Raft, or is in a placement or holder group */
     bool stopped;
     bool drained; /* or being drained */
@@ -34,6 +35,7 @@ struct topology {
     uint32_t n, quorum; /* replicas, and how many of them it takes to both read and write */
     struct set {
         uint64_t pgs;
+        const struct status_layout *layout; /* of a holder group */
         struct replicas current, next;
     } *sets; /* NULL if the leader is of a release that does not list them */
     size_t n_sets;
@@ -73,6 +75,8 @@ void topology_fini(struct topology *t);
 struct outage topology_outage(const struct topology *t);
 /* Why @d does not count for a check that needs to have heard from it within @heard_within_ms, or NULL. */
 const char *topology_stale(const struct daemon *d, uint64_t heard_within_ms);
+/* How many further machines can be lost if @needed members of @set must remain, or -1 if too few count already. */
+int topology_survives(const struct topology *t, const struct replicas *set, uint32_t needed);
 bool topology_has_quorum(const struct topology *t, const struct replicas *set);
 bool topology_receives(const struct topology *t, const struct daemon *to, const struct daemon *from);
 /* Prefers a link that is known to be down. With @left, it considers only the servers that are not marked as stopped. */

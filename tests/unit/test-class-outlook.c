@@ -175,7 +175,16 @@ static int survives(const char *table, const char *name)
     static uint64_t numbers[] = {1, 2, 3, 4, 5, 0};
     struct status_layout layout = {.name = "cold", .k = 2, .m = 2};
     struct meta_status status = leader;
+    struct status_daemon daemons[ARRAY_SIZE(numbers)];
 
+    for (size_t i = 0; i < leader.nodes.n; i++) {
+        nodes[i].admin = ADMIN_IN;
+        daemons[i] = (struct status_daemon){.node = &nodes[i], .endpoint = nodes[i].endpoint, .machine = "", .id = nodes[i].node};
+    }
+    status.members.n = 0;
+    status.daemons.items = daemons;
+    status.daemons.n = leader.nodes.n;
+    status.has.replica_sets = true;
     status.layouts = (struct status_layout_list){.items = &layout, .n = 1};
     status.holder_groups.total = 2;
     status.holder_sets.nodes = (struct status_numbers){.items = numbers, .n = ARRAY_SIZE(numbers)};
@@ -198,6 +207,8 @@ START_TEST(worst_group_decides)
     ck_assert_int_eq(survives("00010203;05030204;", "cold"), 0);
     ck_assert_int_eq(survives("00010203;00010204;", "default"), -1);
     ck_assert_int_eq(survives("00010203;0001", "cold"), -1);
+    nodes[4].behind = 1;
+    ck_assert_int_eq(survives("00010203;00010204;", "cold"), 1);
     nodes[4].state = NODE_DOWN;
     ck_assert_int_eq(survives("00010203;00010204;", "cold"), 1);
     leader.protection.problems = (struct status_problem_list){.items = &unrepaired, .n = 1};

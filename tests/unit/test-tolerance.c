@@ -202,12 +202,14 @@ START_TEST(a_server_leaves_only_if_the_classes_fit)
     static const struct {
         unsigned machines, nodes;
         const char *need;
-    } clusters[] = {{4, 11, NULL}, {4, 10, "archive needs 6 hdd nodes, and only 5"}, {3, 12, "at most 2 on each server"}};
+    } clusters[] = {{4, 11, NULL}, {4, 10, "archive needs 6 hdd nodes, and only 5"}, {3, 12, "loss of 0 machines instead of 1"}};
+    const struct departure server = {.leaves = is_on, .arg = "m0", .spread = true};
     struct meta_status status;
     char *need;
 
     with_layouts(clusters[_i].machines, clusters[_i].nodes, 1, "040506070809;", &status);
-    need = class_needs(&status, &(struct departure){.leaves = is_on, .arg = "m0", .spread = true});
+    need = class_needs(&status, &server);
+    need = need ? need : class_weakening(&status, &server).text;
     ck_assert_msg(clusters[_i].need ? need && strstr(need, clusters[_i].need) : !need, "%s", need ? need : "it may leave");
     free(need);
     status_fini(&status);

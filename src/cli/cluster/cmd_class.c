@@ -229,12 +229,14 @@ static int parse(struct context *c)
 
 static int parse_edit(struct context *c)
 {
-    const bool more_than_disks = given.code || given.replicas || cli_given(c->cli, "after") || cli_given(c->cli, "compress");
+    const bool more_than_disks = given.code || given.replicas || cli_given(c->cli, "after") || cli_given(c->cli, "compress") ||
+                                 cli_given(c->cli, "survive");
 
     if (strcmp(c->cli->args[0], CLASS_DEFAULT_NAME) == 0 && (more_than_disks || !given.disks))
         return cli_usage_error(c->cli, "the class default takes only --disks; change its replication factor with `tercet replicas`");
     if (!more_than_disks && !given.disks)
-        return cli_usage_error(c->cli, "expected at least one of --code, --replicas, --disks, --after and --compress");
+        return cli_usage_error(c->cli, "expected at least one of --code, --replicas, --disks, --after, --compress and --survive");
+    args.req.accepts = cli_given(c->cli, "survive") ? (uint32_t)args.survive + 1 : 0;
     return parse(c);
 }
 
@@ -260,6 +262,7 @@ static const struct cli_option options[] = {
      .string = &given.into},
     {.name = "wait", .text = "show the progress until no idle data is left to move", .flag = &args.wait, .excludes = "dry-run"},
     {.name = "yes", .text = "accept the risk that the command has described", .flag = &args.yes},
+    OPTION_SURVIVE(&args.survive),
     OPTION_DRY_RUN(&args.dry_run),
     {0},
 };
@@ -276,7 +279,7 @@ static const struct subcommand commands[] = {
     {.words = "unset", .args = "DIR", .brief = "let a directory inherit its class again", .options = "servers", .needs = NEEDS_MOUNT,
      .changes = true, .run = run_set},
     {.words = "get", .args = "PATH", .brief = "show the class of a file or directory", .needs = NEEDS_MOUNT, .run = run_get},
-    {.words = "edit", .args = "NAME", .brief = "change the given settings, and keep the others", .options = SETTINGS " wait",
+    {.words = "edit", .args = "NAME", .brief = "change the given settings, and keep the others", .options = SETTINGS " wait survive",
      .needs = NEEDS_CLUSTER, .changes = true, .op = CLASS_EDIT, .check = parse_edit, .run = run_define},
     {.words = "remove", .args = "NAME", .brief = "remove a class; if it has data, --into must name another", .options = "into wait",
      .needs = NEEDS_CLUSTER, .changes = true, .op = CLASS_REMOVE, .check = parse_remove, .run = run_remove},

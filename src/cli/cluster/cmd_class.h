@@ -9,6 +9,7 @@
 
 struct class_arguments {
     struct class_req req; /* Its code is 0+0 unless one is given. */
+    uint64_t survive;
     bool yes, dry_run, wait;
 };
 

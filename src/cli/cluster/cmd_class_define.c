@@ -283,6 +283,8 @@ int class_run_edit(struct context *c, const struct class_arguments *args)
     now = class_in_status(context_leader(c), name);
     if (!now)
         return class_not_found(c, name);
+    if (state.req.accepts && context_leader(c)->layouts.n && !context_leader(c)->layouts.items[0].promised.present)
+        return cli_fail(c->cli, FAIL_TOO_OLD, "the metadata leader runs an older version, which has no --survive; upgrade it first");
     new_layout = keep_settings(c->cli, now);
     compressed = MIN(now->logical, now->stored / MAX(now->k + now->m, 1U) * now->k);
     status = preview(c, state.req.shape, &o);

@@ -17,6 +17,7 @@ static const char *const wait_reasons[] = {
     [CLASS_WAIT_TRANSITION] = "data waits for a rebuild or for rebalancing",
     [CLASS_WAIT_PAUSED] = "old fragments are kept until you run `tercet class resume`",
     [CLASS_WAIT_ERRORS] = "some moves have failed and will be retried; if this persists, see `tercet status` and the nodes' logs",
+    [CLASS_WAIT_CROWDED] = "data stays where it is, because it would survive fewer failures than promised; see `tercet status`",
 };
 
 static const char *figure(bool known, uint64_t bytes, char out[16])

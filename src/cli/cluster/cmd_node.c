@@ -29,6 +29,7 @@ struct node_cmd {
 };
 
 static bool cancel, no_wait;
+static uint64_t survive;
 static struct setup setup;
 static struct node_fast fast;
 
@@ -78,7 +79,8 @@ static int list(struct context *c)
 /* Returns an exit status; what there is to say is said. @p: what goes on already, or NULL. */
 static int say(struct node_cmd *c, enum node_action verb, const struct node_progress *p)
 {
-    struct node_admin_result said = node_admin_ask(c->x->f, &c->x->members, c->node, verb);
+    const uint32_t accepts = cli_given(c->x->cli, "survive") ? (uint32_t)survive + 1 : 0;
+    struct node_admin_result said = node_admin_accept(c->x->f, &c->x->members, c->node, verb, accepts);
 
     c->error = said.error;
     cli_keep(said.text);
@@ -135,7 +137,10 @@ static bool look(struct node_cmd *c, struct node_progress *p, const struct meta_
         *ret_status = say(c, p->verb, p);
         return *ret_status != 0;
     }
-    if (p->stuck_for == STUCK_POLLS)
+    if (p->stuck_for == STUCK_POLLS && p->withheld)
+        fprintf(stderr, "%stercet node: %" PRIu64 " %s wait, because they would survive fewer failures on the nodes that can take them "
+                "now; see `tercet status`\n", c->drawn ? "\n" : "", p->withheld, groups_name(c));
+    else if (p->stuck_for == STUCK_POLLS)
         fprintf(stderr, "%stercet node: %" PRIu64 " %s have no node to move to: every other node is down, in maintenance, "
                 "failing, nearly full or already holds a replica. The move resumes once a node is available; see `tercet status`\n",
                 c->drawn ? "\n" : "", p->stuck, groups_name(c));
@@ -247,6 +252,7 @@ static int move_journal(struct context *c)
 static const struct cli_option options[] = {
     {.name = "cancel", .text = "stop the drain and return the node to service", .flag = &cancel},
     {.name = "no-wait", .text = "return immediately instead of showing progress", .flag = &no_wait},
+    OPTION_SURVIVE(&survive),
     {.name = "rebuild", .text = "the old device is lost, so rebuild the node from the other replicas", .flag = &fast.rebuild},
     {.name = "force", .text = "restart the node even if files are unavailable meanwhile", .flag = &fast.force, .excludes = "rebuild"},
     OPTION_DRY_RUN(&setup.dry),
@@ -262,9 +268,9 @@ static const struct subcommand subcommands[] = {
     {"list", NULL, "show each node's state, zone, space, placement groups and last heartbeat", .tolerates = "no-wait cancel",
      .needs = NEEDS_CLUSTER, .run = list},
     {"add", "NODE", "put a running node into service and follow the rebalancing", "no-wait", CHANGE(NODE_ADD)},
-    {"drain", "NODE", "move all data off a node; files remain available", "cancel no-wait", CHANGE(NODE_DRAIN)},
+    {"drain", "NODE", "move all data off a node; files remain available", "cancel no-wait survive", CHANGE(NODE_DRAIN)},
     {"replace", "NODE", "rebuild a node whose disk was lost, once it is running with an empty directory", "no-wait", CHANGE(NODE_REPLACE)},
-    {"remove", "NODE", "remove a node that is drained, or that is down and has been rebuilt elsewhere", .tolerates = "no-wait",
+    {"remove", "NODE", "remove a node that is drained, or that is down and has been rebuilt elsewhere", "survive", .tolerates = "no-wait",
      CHANGE(NODE_REMOVE)},
     {"maintenance", "NODE on|off", "while on, the node's replicas are not rebuilt elsewhere if it goes down", .tolerates = "no-wait",
      CHANGE(NODE_MAINTENANCE)},

@@ -84,6 +84,8 @@ extern const struct chapter chapters[];
 /* The list of subcommands of a family that has none. */
 #define ONE_ROW(...) ((const struct subcommand[]){{.words = "", __VA_ARGS__}, {0}})
 #define OPTION_DRY_RUN(flag_) {.name = "dry-run", .text = "show what would be done without changing anything", .flag = (flag_)}
+#define OPTION_SURVIVE(number_) \
+    {.name = "survive", .value = "N", .text = "accept that data will survive the loss of only N machines", .number = (number_), .max = 6}
 
 /* ---- dispatch.c ---- */
 

@@ -20,6 +20,7 @@ struct leave {
     struct setup s;
     struct config *conf;
     struct meta_status doc; /* the leader's status */
+    uint64_t survive;
 };
 
 static int look(struct leave *l)
@@ -85,8 +86,14 @@ static bool is_local(const struct status_node *st, const void *arg TC_UNUSED)
 /* Without this check, the drain of one disk might be refused only after another has been removed. */
 static int check_classes(const struct leave *l)
 {
-    const char *need = cli_keep(class_needs(&l->doc, &(struct departure){.leaves = is_local, .spread = true}));
+    const struct departure d = {.leaves = is_local, .spread = true,
+                                .accepts = cli_given(l->s.cli, "survive") ? (uint32_t)l->survive + 1 : 0};
+    const char *need = cli_keep(class_needs(&l->doc, &d));
+    const struct weakening w = need ? (struct weakening){0} : class_weakening(&l->doc, &d);
 
+    if (w.text)
+        return cli_fail(l->s.cli, FAIL_REFUSED, "without this server, %s; nothing was changed. Join another server first, or accept that "
+                        "with `tercet leave --survive=%u`", cli_keep(w.text), w.survived);
     return need ? cli_fail(l->s.cli, FAIL_REFUSED, "%s; nothing was changed. Join another server first", need) : 0;
 }
 
@@ -117,7 +124,9 @@ static int check_others(const struct leave *l)
 /* Runs `tercet @group @word @id`, without the ID if it is 0. */
 static int verb(const struct leave *l, const char *group, const char *word, uint32_t id)
 {
-    const char *words[] = {group, word, id ? cli_keep(tc_asprintf("%" PRIu32, id)) : NULL, NULL};
+    const bool accepts = strcmp(group, "node") == 0 && cli_given(l->s.cli, "survive");
+    const char *words[] = {group, word, id ? cli_keep(tc_asprintf("%" PRIu32, id)) : NULL,
+                           accepts ? cli_keep(tc_asprintf("--survive=%" PRIu64, l->survive)) : NULL, NULL};
 
     /* Their advice on next steps is hidden, because this command takes those steps. */
     if (setup_tercet(&l->s, words, l->s.json || strcmp(word, "drain") != 0) == 0)
@@ -288,6 +297,7 @@ static int start(struct context *c)
 
 static const struct cli_option options[] = {
     OPTION_DRY_RUN(&state.s.dry),
+    OPTION_SURVIVE(&state.survive),
     SETUP_DAEMON_OPTIONS(&state.s),
     {0},
 };

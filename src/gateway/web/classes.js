@@ -7,6 +7,7 @@ const WAITS = {
   not_idle: 'some data is not idle yet', scanning: 'the nodes are looking for data to move', node_down: 'a storage node is down',
   holder_down: 'one of its nodes is down', holders_full: 'its disks are full', transition: 'groups are moving',
   paused: 'deletions are paused', errors: 'some stripes could not be completed',
+  crowded: 'it would survive fewer failures than promised',
 };
 
 /** @param {StorageClass} c */
