@@ -252,6 +252,7 @@ CASES = {
     'MOVES_KEEP_PROMISE': ('sim/test-cases-promises', 'change_of_kind_waits'),
     'DRAINS_KEEP_PROMISE': ('sim/test-cases-promises', 'drain_that_crowds_fragments_needs_a_confirmation'),
     'STRIPES_KEEP_PROMISE': ('sim/test-cases-promises', 'crowded_group_takes_no_data'),
+    'SPILL_REPLICAS': ('sim/test-cases-class-space', 'a_burst_spills_while_a_class_lacks_a_disk'),
     'ASK_SUCCESSOR': ('sim/test-cases-former-holders', 'corrupt_successor'),
     'DEAD_INODE': ('sim/test-cases-former-holders', 'only_the_final_trim'),
     'STRIPE_PAUSE': ('sim/test-cases-former-holders', 'all_replicas_abandoned'),

@@ -445,6 +445,21 @@ START_TEST(a_burst_passes_with_a_machine_down)
 }
 END_TEST
 
+/* No stripe on two hard disks would be as safe as three copies, so the replicas must stay, and need more space than the SSDs have. */
+START_TEST(a_burst_spills_while_a_class_lacks_a_disk)
+{
+    start_with_trash(1, 2);
+    node_power_cut(4);
+    OK(write_file("f", 2 * SSD_BYTES));
+    WITHIN(5, status.placement.spilling && c->pending);
+    ck_assert(!fragments_seen(scene.ino, 0, NULL) && status.trash.names == 1);
+    store_boot(node_at(4));
+    WITHIN(300, !status.placement.spilling && !c->pending && status.nodes.items[4].pgs == status.nodes.items[4].holder_groups &&
+                    status.nodes.items[5].pgs == status.nodes.items[5].holder_groups);
+    ck_assert_uint_eq(status.trash.names, 1);
+}
+END_TEST
+
 START_TEST(a_stall_fails_writes_and_spares_the_trash)
 {
     start_with_trash(2, 1);
@@ -701,7 +716,7 @@ int main(void)
         stripes_that_race_with_a_removal_get_a_class, full_replicas_do_not_make_empty_holders_full,
         striped_trash_does_not_hide_replicas, a_cluster_full_of_stripes_says_so, rebuilt_fragments_count_once,
         a_node_that_misses_a_change_of_code_frees_its_space, rebuilt_fragments_count_once_beside_a_wider_class,
-        copies_on_any_disks_leave_the_ssds, a_partial_rebuild_counts_once,
+        copies_on_any_disks_leave_the_ssds, a_partial_rebuild_counts_once, a_burst_spills_while_a_class_lacks_a_disk,
     };
 
     return cases_run("class-space", tests, ARRAY_SIZE(tests));

@@ -187,6 +187,7 @@
     X(MOVES_KEEP_PROMISE, "6.14: no move makes a group survive less than promised (off: the least crowded node takes it)") \
     X(DRAINS_KEEP_PROMISE, "6.14: a drain that lowers a promise needs a confirmation (off: enough nodes suffice)") \
     X(STRIPES_KEEP_PROMISE, "6.14: a stripe replaces other copies only if it survives what is promised (off: if it is complete)") \
+    X(SPILL_REPLICAS, "23.16: replicas use all kinds of disk while a class cannot take their data (off: writes fail)") \
     X(ASK_SUCCESSOR, "23.8: a former holder deletes a fragment when its successor has confirmed it (off: without asking)") \
     X(EVERY_BLOCK, "23.9: a stripe is dropped when all its blocks are replaced or dead (off: when one is)") \
     X(REPLACE_FIRST, "23.9: only a complete stripe replaces a block (off: a planned one does)") \

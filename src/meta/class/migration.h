@@ -15,6 +15,8 @@ double migration_striped(struct meta_server *s);
 uint64_t migration_leaving(struct meta_server *s, const struct meta_store *h);
 /* Returns a bit for each enum disk_kind whose full holders keep data on a node where users need its space. */
 unsigned migration_blocking_kinds(struct meta_server *s);
+/* Whether a node that is short of space has data for the class. */
+bool migration_is_urgent(struct meta_server *s, uint64_t class_id);
 /* The bytes of replicas whose stubs a node could still store. */
 double migration_stub_limit(const struct meta_store *h);
 /* Adds `classes` and the sizes of `layouts` to a status that has its nodes and its capacity. */

@@ -163,6 +163,15 @@ unsigned migration_blocking_kinds(struct meta_server *s)
     return kinds;
 }
 
+bool migration_is_urgent(struct meta_server *s, uint64_t class_id)
+{
+    for (const struct meta_store *h = s->stores; h; h = h->hh.next) {
+        if (report_of(h)->urgent && class_in(report_of(h), class_id)->pending && store_up(s, h->id))
+            return true;
+    }
+    return false;
+}
+
 double migration_stub_limit(const struct meta_store *h)
 {
     return h && h->migration ? (double)h->migration->index_free * DATA_PER_STUB_BYTE : INFINITY;

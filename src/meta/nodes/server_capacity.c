@@ -48,7 +48,7 @@ static struct space space_of_all_kinds(struct meta_server *s, bool cleaned)
 /* Changes the roles in @stores for the default class. A node of another kind adds space only while it has to keep replicas. */
 static void restrict_to_default(struct meta_server *s, const struct space *space, struct placement_store *stores)
 {
-    const uint32_t disks = default_disks(s);
+    const uint32_t disks = default_disks_now(s);
 
     layout_restrict(s, stores, space->n_stores, disks, space->n);
     for (uint32_t i = 0; disks != DISK_ANY && i < space->n_stores; i++) {

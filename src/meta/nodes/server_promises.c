@@ -6,6 +6,7 @@
 
 #include "common/wire/map_work.h"
 #include "meta/class/class.h"
+#include "meta/class/migration.h"
 #include "meta/nodes/server_plan_job.h"
 #include "meta/nodes/server_table_plans.h"
 #include "meta/server/server_internal.h"
@@ -108,10 +109,26 @@ static void raise_promise(struct meta_server *s, const struct layout *l, const s
                           promise_raised);
 }
 
+/* Whether data of a class is held on the disks of the default class, and those are short of space or have overflowed already. */
+static bool must_spill(struct meta_server *s, bool overflowed)
+{
+    const struct classes *c = fsm_classes(s->fsm);
+
+    for (uint32_t i = 0; default_disks(s) != DISK_ANY && i < c->n_layouts; i++) {
+        const struct layout *l = &c->layouts[i];
+
+        if (!l->closed && l->shape.disks != c->default_disks && table_plan_of(s, l->id)->blocked &&
+            (overflowed || migration_is_urgent(s, l->class_id)))
+            return TC_RULE(SPILL_REPLICAS);
+    }
+    return false;
+}
+
 void promises_take_plan(struct meta_server *s, const struct plan_job *job)
 {
     const struct layout *l = layout_by_id(fsm_classes(s->fsm), job->task.layout);
-    struct table_plan *table = table_plan_of(s, job->task.layout);
+    struct table_plan *table = table_plan_of(s, job->task.layout), *replicas = table_plan_of(s, 0);
+    bool spills;
 
     table->surveyed = true;
     table->promised = job->plan.promised;
@@ -121,6 +138,13 @@ void promises_take_plan(struct meta_server *s, const struct plan_job *job)
     table->withheld = job->plan.withheld;
     if (l)
         raise_promise(s, l, job);
+    spills = must_spill(s, replicas->spills || replicas->has_foreign);
+    if (spills == replicas->spills)
+        return;
+    LOG_INFO("meta", spills ? "placing replicas on all kinds of disk, because a class cannot take data"
+                            : "returning replicas to the disks of the class default", "disks=%s", disk_kind_name(default_disks(s)));
+    replicas->spills = spills;
+    placement_soon(s);
 }
 
 void promises_beat(struct meta_server *s, struct store_beat_res *res)
@@ -136,4 +160,9 @@ bool layout_is_crowded(struct meta_server *s, const struct layout *l)
     const struct table_plan *table = table_plan_of(s, l->id);
 
     return table->surveyed && !survival_keeps(table->survives, layout_promised(l));
+}
+
+uint32_t default_disks_now(struct meta_server *s)
+{
+    return default_disks(s) == DISK_ANY || table_plan_of(s, 0)->spills ? DISK_ANY : default_disks(s);
 }

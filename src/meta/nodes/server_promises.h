@@ -19,3 +19,5 @@ void promises_take_plan(struct meta_server *s, const struct plan_job *job);
 void promises_beat(struct meta_server *s, struct store_beat_res *res);
 /* Whether some group of the layout survives less than it promises, even with all its members. */
 bool layout_is_crowded(struct meta_server *s, const struct layout *l);
+/* The kind of disk that the placement table may use now. A restriction yields while the data cannot leave those disks (PROTOCOL 23.16). */
+uint32_t default_disks_now(struct meta_server *s);

@@ -28,6 +28,7 @@ struct table_plan {
     struct survival promised, survives;
     uint32_t withheld;
     bool surveyed, blocked, has_foreign;
+    bool spills; /* The placement table may use all kinds of disk for now. */
 };
 
 /* Describes the layout @l, or the placement table if that is NULL, with its nodes restricted to @disks. The caller frees `stores`. */

@@ -364,7 +364,7 @@ static uint8_t *describe_quorums(struct meta_server *s, struct placement_task *t
 static void plan_make(struct meta_server *s, const struct table_plan *table)
 {
     const struct layout *l = layout_by_id(fsm_classes(s->fsm), table->layout);
-    struct placement_task t = table_task(s, l, l ? l->shape.disks : default_disks(s));
+    struct placement_task t = table_task(s, l, l ? l->shape.disks : default_disks_now(s));
     uint8_t *quorums = l ? NULL : describe_quorums(s, &t);
 
     t.spread = !l && abandon_spreads(s);

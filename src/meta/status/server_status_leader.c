@@ -230,7 +230,8 @@ static void add_nodes(struct meta_server *s, struct meta_status *d)
     if (s->lead)
         d->placement = (struct status_placement){.idle = s->lead->plan_idle, .waiting = s->lead->plan_waiting,
                                                  .stuck = s->lead->plan_stuck, .stalled = s->lead->plan_stalled,
-                                                 .withheld = s->lead->plan_withheld};
+                                                 .withheld = s->lead->plan_withheld,
+                                                 .spilling = default_disks_now(s) != default_disks(s)};
     first = d->problems.n;
     replacement_problems(s, d);
     d->newcomers = problems_from(&d->problems, first);
