@@ -460,6 +460,28 @@ START_TEST(a_burst_spills_while_a_class_lacks_a_disk)
 }
 END_TEST
 
+/* Whichever class the directory has, its used space includes what the other class takes on the same disks. */
+START_TEST(df_counts_the_data_of_other_classes)
+{
+    const struct class_req other = class_command(CLASS_ADD, "other", (struct layout_shape){2, 1, DISK_ANY});
+
+    start(2, 1, false, LARGE_BYTES);
+    edit_class(2, 0);
+    OK(write_file("coded", 8 * MIB));
+    WITHIN(30, c->stored / MIB == 12 && !status.classes.items[0].stored);
+    set_class("default");
+    ck_assert_uint_eq(df().bytes_used / MIB, 4);
+    edit_class(2, WEEK_S);
+    OK(write_file("replicated", 2 * MIB));
+    WITHIN(5, status.classes.items[0].stored == 6 * MIB);
+    ck_assert_uint_eq(df().bytes_used / MIB, 6);
+    OK(cluster_class(scene.c, &other));
+    set_class("other");
+    WITHIN(5, !(status.classes.items[2].waits & STATUS_BIT(CLASS_WAIT_SCANNING)));
+    ck_assert_uint_ge(df().bytes_used / MIB, 8);
+}
+END_TEST
+
 START_TEST(a_stall_fails_writes_and_spares_the_trash)
 {
     start_with_trash(2, 1);
@@ -717,6 +739,7 @@ int main(void)
         striped_trash_does_not_hide_replicas, a_cluster_full_of_stripes_says_so, rebuilt_fragments_count_once,
         a_node_that_misses_a_change_of_code_frees_its_space, rebuilt_fragments_count_once_beside_a_wider_class,
         copies_on_any_disks_leave_the_ssds, a_partial_rebuild_counts_once, a_burst_spills_while_a_class_lacks_a_disk,
+        df_counts_the_data_of_other_classes,
     };
 
     return cases_run("class-space", tests, ARRAY_SIZE(tests));

@@ -285,6 +285,22 @@ static struct status_class class_figures(struct meta_server *s, const struct spa
     return c;
 }
 
+/* The bytes of files that the class could store in the space which other data takes on its disks. */
+static uint64_t displaced_by_others(struct meta_server *s, const struct space *space, const struct layout *l, const struct status_class *c)
+{
+    double taken = -(double)c->stored;
+
+    for (uint32_t i = 0; i < space->n_stores; i++) {
+        const struct meta_store *h = store_find_health(s, space->stores[i].store);
+        const struct class_report *own = class_in(report_of(h), c->id);
+
+        if (space->stores[i].role != PLACEMENT_OUT && disk_kind_fits(node_disk_kind(s, space->stores[i].store), l->shape.disks))
+            taken += (double)space->nodes[i].used - (double)own->pending - (double)own->not_idle;
+    }
+    return space_bytes(taken * l->shape.k / shape_width(l->shape));
+}
+
+/* The data of other classes counts as used wherever it takes the same disks, or monitoring would see them fill up too late. */
 void migration_statfs(struct meta_server *s, uint64_t ino, struct statfs_res *res, uint64_t *redundant)
 {
     const struct layout *l;
@@ -298,11 +314,13 @@ void migration_statfs(struct meta_server *s, uint64_t ino, struct statfs_res *re
         const struct status_class c = class_figures(s, &space, l);
         const uint64_t coming = c.pending + c.not_idle;
 
-        res->bytes_used = c.logical + coming;
+        res->bytes_used = c.logical + coming + displaced_by_others(s, &space, l, &c);
         if (!c.stalled && c.usable) /* On shared disks, the replicas make way for their own stripes. */
             res->bytes_free = *redundant = c.free - (disk_kind_fits(default_disks(s), l->shape.disks) ? 0 : MIN(c.free, coming));
     } else {
-        res->bytes_used = MIN(res->bytes_used, space_outlook(&space, false).stored);
+        const struct space_outlook o = capacity_of_default(s, &space);
+
+        res->bytes_used = MIN(res->bytes_used, o.stored) + o.striped;
     }
     space_fini(&space);
 }

@@ -81,6 +81,12 @@ struct space capacity_space(struct meta_server *s)
     return space_of_all_kinds(s, false);
 }
 
+struct space_outlook capacity_of_default(struct meta_server *s, struct space *space)
+{
+    restrict_to_default(s, space, space->stores);
+    return space_outlook(space, false);
+}
+
 struct layout_space capacity_of_layout(struct meta_server *s, const struct space *space, const struct layout *l)
 {
     const struct layout_shape shape = l->shape;

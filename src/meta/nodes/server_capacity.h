@@ -24,6 +24,8 @@ void capacity_available(struct meta_server *s, uint64_t *ret_available, uint64_t
 uint64_t capacity_stored(struct meta_server *s);
 /* Measures the nodes of all kinds. End with space_fini(). */
 struct space capacity_space(struct meta_server *s);
+/* The space of the default class on those nodes, whose roles it changes. */
+struct space_outlook capacity_of_default(struct meta_server *s, struct space *space);
 /* The space of a layout on those nodes, as far as the replicas can store its stubs. All figures are 0 if they are not known. */
 struct layout_space capacity_of_layout(struct meta_server *s, const struct space *space, const struct layout *l);
 /* Adds the usable space, and what would increase it, to `capacity` and `stores` of the status document @d. */
