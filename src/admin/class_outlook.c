@@ -157,6 +157,9 @@ struct class_outlook class_outlook_of(struct layout_shape shape, const struct cl
     o.zones = judge(nodes, preview, shape.m, same_zone);
     o.machines = judge(nodes, preview, shape.m, same_machine);
     o.disks = judge(nodes, preview, shape.m, share_a_device);
+    o.promised = survival_uniform(shape.m);
+    if (preview->per_zone && preview->per_machine && preview->per_device)
+        o.promised = (struct survival){shape.m / preview->per_zone, shape.m / preview->per_machine, shape.m / preview->per_device};
     o.machines_down = MIN(o.machines.survived, MIN(spare_replicas, spare_voters));
     o.several_nodes_each = has_several_nodes_each(nodes, o.nodes);
     o.weaker_than_replicas = o.machines.survived + 1 < MIN(o.replicas, o.machines.count);

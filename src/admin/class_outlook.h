@@ -21,6 +21,7 @@ struct class_outlook {
     uint32_t nodes, replicas;
     struct failure_domains zones, machines;
     struct failure_domains disks; /* Nodes that share a disk or a fast device count as one. */
+    struct survival promised;     /* what the leader would record, if it says */
     uint32_t machines_down;       /* Files stay available with at most so many machines down. */
     bool several_nodes_each;      /* Every machine has at least two of the nodes. */
     bool weaker_than_replicas;    /* Replicas on the same machines would survive the loss of more of them. */

@@ -266,6 +266,21 @@ static bool keep_settings(const struct cli *cli, const struct status_class *now)
     return shape->k != now->k || shape->m != now->m || shape->disks != disks;
 }
 
+/* A new layout makes a promise of its own, which may be lower because of its code, its disks or a node that is down. */
+static int check_promise(const struct context *c, const struct class_arguments *args, const struct class_outlook *o)
+{
+    STATUS_FOREACH(l, context_leader(c)->layouts) {
+        const struct survival owed = survival_min(survival_from_status(&l->promised), survival_uniform(state.req.accepts - 1));
+        const enum domain_level level = survival_shortfall(o->promised, owed);
+        const uint32_t survived = survival_level(o->promised, level);
+
+        if (level != DOMAIN_LEVELS && !l->closed && strcmp(l->name, c->cli->args[0]) == 0 && !args->yes && !state.dry_run)
+            return cli_fail(c->cli, FAIL_UNCONFIRMED, "the class would survive the loss of %u %s%s instead of %u; add --yes to accept that",
+                            survived, domain_level_name(level), plural(survived), survival_level(owed, level));
+    }
+    return 0;
+}
+
 int class_run_edit(struct context *c, const struct class_arguments *args)
 {
     const char *name = c->cli->args[0];
@@ -291,5 +306,7 @@ int class_run_edit(struct context *c, const struct class_arguments *args)
     if (!status && new_layout && !o.refusal && o.usable && compressed > o.usable && !args->yes)
         return cli_fail(c->cli, FAIL_UNCONFIRMED, "the class has %s of data after compression, but would hold only %s; add disks first, or "
                         "add --yes to rewrite as much as fits", format_bytes(compressed, bytes[0]), format_bytes(o.usable, bytes[1]));
+    if (!status && new_layout && !o.refusal && !o.needs_confirmation)
+        status = check_promise(c, args, &o);
     return status ? status : define(c, args, &o, new_layout);
 }
