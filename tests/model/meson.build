@@ -9,8 +9,8 @@ foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay',
                 'early-write', 'exclusive-rename', 'lock-turns', 'deadlock', 'name-log', 'replace', 'writeback', 'quota', 'credit',
                 'snapshots', 'snapshot-barrier', 'mirror', 'clones', 'expect', 'addresses', 'salvage', 'journal', 'evict', 'lost',
                 'index-gap', 'unclean-repair', 'versions', 'retention', 'owner',
-                'stripe-holders', 'stripe-collect', 'stripe-recode', 'fragment-corruption', 'fragment-gaps', 'layout-removal',
-                'layout-restore', 'mtime', 'resend', 'blocked-recall']
+                'stripe-holders', 'stripe-collect', 'stripe-recode', 'fragment-blocks', 'fragment-corruption', 'fragment-gaps',
+                'layout-removal', 'layout-restore', 'mtime', 'resend', 'blocked-recall']
   test('model-' + name,
     executable('model-' + name, name + '.c', link_with: explore_lib,
       include_directories: include_directories('..'),

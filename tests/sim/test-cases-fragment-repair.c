@@ -245,7 +245,7 @@ START_TEST(a_waiting_stripe_neither_blocks_nor_repeats_the_others)
     start(2, 2, 0);
     for (unsigned i = 0; i < SEVERAL_PAGES; i++)
         (void)striped_file();
-    flip(only_fragment(ino, holders[1]));
+    fragment_lose_file(only_fragment(ino, holders[1]));
     lost = trap_set((struct trap){.type = MSG_FRAGMENT_LIST, .to = holders[2], .drop = true});
     replace_disk(holders[0]);
     sim_disk_on_read(disk(holders[0]), count_read, &reads);

@@ -27,6 +27,7 @@ enum fragment_flags {
     FRAGMENT_ONE_SPAN = 1, /* LIST ends with the span that the request names. */
     FRAGMENT_COPY = 2,     /* PUT repairs or moves a fragment of an existing stripe. */
     FRAGMENT_CONFIRM = 4,  /* GET returns no payload. */
+    FRAGMENT_PARTIAL = 8,  /* A GET of a range succeeds if any of its blocks is intact. Older nodes ignore the flag. */
 };
 
 #define FRAGMENT_REQ(F, S, L) \
@@ -38,8 +39,10 @@ enum fragment_flags {
     S(fragment_id, id, 6, true) \
     F(u32, flags, 7, false) \
     F(bin, header, 8, false) /* of the stripe, for PUT */ \
-    F(u32, first, 9, false)  /* With a count, GET returns only these blocks of the fragment, for a STRIPE_READ. */ \
-    F(u32, count, 10, false)
+    F(u32, first, 9, false)  /* With a count, GET returns only these blocks of the fragment, under any epoch. */ \
+    F(u32, count, 10, false) \
+    F(bin, intact, 11, false) /* for a copy that lacks blocks, as in fragment_res; an older node refuses it as corrupt */ \
+    F(u64, sum, 12, false)
 WIRE_DECLARE(fragment_req, FRAGMENT_REQ)
 
 #define FRAGMENT_ITEM(F, S, L) \
@@ -48,13 +51,15 @@ WIRE_DECLARE(fragment_req, FRAGMENT_REQ)
     F(boolean, intact, 3, false) /* It is neither a placeholder nor known to be corrupt. */
 WIRE_DECLARE(fragment_item, FRAGMENT_ITEM)
 
-/* Only LIST uses these fields. */
+/* The last two fields are for a GET of a range that has corrupt blocks, and the others for LIST. */
 #define FRAGMENT_RES(F, S, L) \
     L(fragment_item, items, 1, false) /* in key order; a page has all of the node's rows of each of its stripes */ \
     F(boolean, more, 2, false)        /* Further rows may follow the last item. */ \
     F(boolean, gap, 3, false)         /* The node may lack rows that it should have (PROTOCOL 23.8). */ \
     F(boolean, has_writers, 4, false) /* Clients are sending the node small writes. */ \
-    F(u32, space, 5, false)           /* enum holder_space */
+    F(u32, space, 5, false)           /* enum holder_space */ \
+    F(bin, intact, 6, false)          /* 32 bytes, with a bit for each block of the range; the payload has zeros for the others */ \
+    F(u64, sum, 7, false)             /* of that payload, which no hash in the header covers */
 WIRE_DECLARE(fragment_res, FRAGMENT_RES)
 
 enum holder_space {

@@ -16,7 +16,7 @@ struct fragment_entry {
     struct fragment_key key;
     enum fragment_state state;
     uint64_t file;     /* 0: none */
-    struct slice sums; /* of each block; empty until the file is known to have been complete and durable */
+    struct slice sums; /* of each block, or 0 if the file never had it; empty until the file is known to be durable */
     struct slice header;
 };
 

@@ -50,6 +50,9 @@ struct fragment_op {
     uint64_t hash; /* that the header has for this fragment */
     uint32_t bytes;
     uint32_t first; /* the block at which a range of `bytes` begins */
+    uint32_t done;  /* how many blocks of that range read_each_run() has tried */
+    bool partial;   /* `data` has only the blocks `intact`. */
+    struct block_mask intact;
     uint64_t file; /* that is being read or written */
     char path[FRAGMENT_PATH_SIZE];
     uint8_t sums[BLOCKS_PER_CHUNK * sizeof(uint64_t)];
@@ -245,9 +248,10 @@ static int commit(struct fragment_op *op, const struct fragment_entry *e)
     return op_await(op);
 }
 
-static int commit_intact(struct fragment_op *op)
+static int commit_file(struct fragment_op *op)
 {
-    return commit(op, &(struct fragment_entry){op->key, FRAGMENT_INTACT, op->file, {op->sums, op->bytes / BLOCK_SIZE * sizeof(uint64_t)},
+    return commit(op, &(struct fragment_entry){op->key, op->partial ? FRAGMENT_CORRUPT : FRAGMENT_INTACT, op->file,
+                                               {op->sums, op->bytes / BLOCK_SIZE * sizeof(uint64_t)},
                                                {op->header->data, op->header->len}});
 }
 
@@ -339,10 +343,17 @@ static bool take_header(struct fragment_op *op, struct slice bytes)
 /* Also computes the block checksums. */
 static int verify_data(struct fragment_op *op)
 {
-    if (op->data->len != op->bytes || fragment_hash(op->data->data, op->bytes) != op->hash)
+    if (op->data->len != op->bytes)
         return -TC_E_CHUNK_CORRUPT;
-    for (size_t b = 0; b < op->bytes / BLOCK_SIZE; b++)
-        put64(op->sums + b * sizeof(uint64_t), block_sum(op->data->data + b * BLOCK_SIZE));
+    if (fragment_hash(op->data->data, op->bytes) == op->hash)
+        op->partial = false;
+    else if (!op->partial)
+        return -TC_E_CHUNK_CORRUPT;
+    for (size_t b = 0; b < op->bytes / BLOCK_SIZE; b++) {
+        const bool present = !op->partial || block_mask_has(&op->intact, b);
+
+        put64(op->sums + b * sizeof(uint64_t), present ? block_sum(op->data->data + b * BLOCK_SIZE) : 0);
+    }
     return 0;
 }
 
@@ -430,7 +441,7 @@ static int store_fragment(struct fragment_op *op, struct buf *data, struct fragm
     if (r == 0)
         r = was_removed(op->cs, op->key.ino) ? -TC_E_FENCED : test_guard(op, guard);
     if (r == 0)
-        r = data ? commit_intact(op) : commit_header(op);
+        r = data ? commit_file(op) : commit_header(op);
     if (op->file && r == 0)
         delete_old_files(op);
     else if (op->file && !op->appended)
@@ -446,6 +457,31 @@ int fragment_write(struct fiber *f, struct chunk_store *cs, const struct fragmen
 
     if (r == 0 && (data || header.len) && !take_header(op, header))
         r = -TC_E_INVAL;
+    return op_end(op, r < 0 ? r : store_fragment(op, data, guard));
+}
+
+/* Without its checksums, the old file may have any block. */
+static bool covers_old_file(const struct fragment_op *op)
+{
+    for (size_t b = 0; b < op->old.sums.len / sizeof(uint64_t); b++) {
+        if (get64((const uint8_t *)op->old.sums.data + b * sizeof(uint64_t)) && !block_mask_has(&op->intact, b))
+            return false;
+    }
+    return !op->old.file || op->old.sums.len;
+}
+
+int fragment_write_blocks(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct slice header, struct buf *data,
+                          const struct block_mask *intact, struct fragment_guard guard)
+{
+    struct fragment_op *op = op_new(f, cs);
+    int r = was_removed(cs, key->ino) ? -TC_E_FENCED : op_take_turn(op, key);
+
+    if (r == 0 && !take_header(op, header))
+        r = -TC_E_INVAL;
+    op->intact = *intact;
+    op->partial = block_mask_count(*intact) < op->bytes / BLOCK_SIZE;
+    if (r == 0 && op->partial && !covers_old_file(op))
+        r = -TC_E_CHUNK_CORRUPT;
     return op_end(op, r < 0 ? r : store_fragment(op, data, guard));
 }
 
@@ -567,7 +603,7 @@ int fragment_read(struct fiber *f, struct chunk_store *cs, const struct fragment
     if (r == 0 && !op->old.sums.len) /* The file was found by its name, and its writer may have died before the sync. */
         r = write_and_sync(op, reopen_run);
     if (r == 0 && op->old.state != FRAGMENT_INTACT)
-        (void)commit_intact(op); /* The old row leads to this file too, so a full journal need not fail the read. */
+        (void)commit_file(op); /* The old row leads to this file too, so a full journal need not fail the read. */
     if (r == 0)
         *ret_data = fiber_own_buf(f, TAKE(op->data));
     return op_end(op, r == -TC_E_NOENT && op->exists ? -TC_E_IO : r);
@@ -631,6 +667,68 @@ int fragment_read_range(struct fiber *f, struct chunk_store *cs, const struct fr
     fiber_release(f, mark);
     *ret_data = fiber_own_buf(f, part);
     return 0;
+}
+
+/* A job ends after each read error, so that a run of slow bad sectors is not taken for a hung disk. */
+static int read_each_run(struct fragment_op *op)
+{
+    const uint8_t *sums = (const uint8_t *)op->old.sums.data + op->first * sizeof(uint64_t);
+    struct vfs_file *file = NULL;
+    int r = vfs_open(op->cs->vfs, op->path, VFS_RDONLY, &file);
+
+    if (r < 0)
+        return r == -TC_E_NOENT || r == -TC_E_IO ? -TC_E_CHUNK_CORRUPT : r;
+    for (int64_t got = 0; got >= 0 && op->done < op->bytes / BLOCK_SIZE; op->done++) {
+        uint8_t *block = op->data->data + (size_t)op->done * BLOCK_SIZE;
+
+        got = vfs_pread(file, block, BLOCK_SIZE, (uint64_t)(op->first + op->done) * BLOCK_SIZE);
+        if (got == BLOCK_SIZE && block_sum(block) == get64(sums + op->done * sizeof(uint64_t)))
+            block_mask_add(&op->intact, op->done);
+        else
+            memset(block, 0, BLOCK_SIZE);
+        r = got < 0 && got != -TC_E_IO ? (int)got : 0;
+    }
+    vfs_close(file);
+    return r;
+}
+
+static int read_each_block(struct fragment_op *op)
+{
+    int r = 0;
+
+    if (!op->exists)
+        return -TC_E_NOENT;
+    if (!op->old.file || (op->first + op->bytes / BLOCK_SIZE) * sizeof(uint64_t) > op->old.sums.len)
+        return -TC_E_CHUNK_CORRUPT;
+    op->data = buf_new(op->bytes);
+    op->data->len = op->bytes;
+    fragment_file_path(op->cs, &op->key, op->old.file, op->path);
+    while (r == 0 && op->done < op->bytes / BLOCK_SIZE && (r = op_may_start(op)) == 0)
+        r = op_job(op, &op->cs->disk, read_each_run);
+    return r == 0 && !block_mask_count(op->intact) ? -TC_E_CHUNK_CORRUPT : r;
+}
+
+int fragment_read_blocks(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, uint32_t first, uint32_t count,
+                         struct buf **ret_data, struct block_mask *ret_intact)
+{
+    struct fragment_op *op;
+    int r = fragment_read_range(f, cs, key, first, count, ret_data);
+
+    if (r == 0)
+        *ret_intact = block_mask_of(count);
+    if (r != -TC_E_CHUNK_CORRUPT)
+        return r;
+    op = op_new(f, cs);
+    op->first = first;
+    op->bytes = count * BLOCK_SIZE;
+    r = op_take_turn(op, key);
+    if (r == 0)
+        r = read_each_block(op);
+    if (r == 0) {
+        *ret_data = fiber_own_buf(f, TAKE(op->data));
+        *ret_intact = op->intact;
+    }
+    return op_end(op, r);
 }
 
 static int trailer_run(struct fragment_op *op)

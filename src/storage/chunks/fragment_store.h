@@ -7,6 +7,7 @@
 #pragma once
 
 #include "common/fiber/fiber.h"
+#include "storage/chunks/block_mask.h"
 #include "storage/chunks/chunk_fragments.h"
 
 struct fragment_row {
@@ -29,6 +30,12 @@ struct fragment_guard {
 TC_MUST_CHECK int fragment_write(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct slice header,
                                  struct buf *data, struct fragment_guard guard);
 /*
+ * The same for @data that has only the blocks @intact, and zeros for the others. Unless it matches its hash even so, the fragment counts
+ * as corrupt. This fails with CHUNK_CORRUPT if the earlier file has ever had another block, because a read error may pass.
+ */
+TC_MUST_CHECK int fragment_write_blocks(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct slice header,
+                                        struct buf *data, const struct block_mask *intact, struct fragment_guard guard);
+/*
  * Reads a fragment from the disk, even if it was corrupt before, and checks it against its hash. The row records the outcome, and always
  * keeps its file. Errors: NOENT if there is no row, CHUNK_CORRUPT for a corrupt fragment or a placeholder, and others that prove nothing.
  */
@@ -36,6 +43,9 @@ TC_MUST_CHECK int fragment_read(struct fiber *f, struct chunk_store *cs, const s
 /* The same for some blocks, which are checked against the row's checksums. It may use the page cache, so it confirms nothing. */
 TC_MUST_CHECK int fragment_read_range(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, uint32_t first,
                                       uint32_t count, struct buf **ret_data);
+/* The same, but this fails with CHUNK_CORRUPT only if none of the blocks is intact. The others are zeros. */
+TC_MUST_CHECK int fragment_read_blocks(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, uint32_t first,
+                                       uint32_t count, struct buf **ret_data, struct block_mask *ret_intact);
 /* Writes the file again if its copy of the header is corrupt. @data is what fragment_read() has just returned. */
 void fragment_check_trailer(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct buf *data);
 /* Deletes the row, if there is one, and then the file. This also works on a full disk. */

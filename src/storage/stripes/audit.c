@@ -29,6 +29,8 @@ struct finding {
     struct audited_fragment fragments[STRIPE_WIDTH_MAX];
     char class_name[CLASS_NAME_MAX + 1];
     bool reported;
+    bool by_rows; /* Too few fragments are intact, and of the data fragments only the rows `available` can be read. */
+    struct block_mask available[STRIPE_WIDTH_MAX];
 };
 
 struct inquiry {
@@ -105,6 +107,47 @@ static struct audited_fragment fragment_at(const struct listed_stripe *st, uint3
     return best;
 }
 
+/* Asks for the intact blocks of the corrupt fragments. Returns whether each frame can be read. */
+static bool judge_rows(const struct listed_stripe *st, struct finding *x)
+{
+    struct holder_group *g = st->group;
+    const struct stripe_header *h = &st->header;
+    const size_t mark = fiber_mark(g->f);
+    struct stripe_parts parts = {.rows = h->fragment_bytes / BLOCK_SIZE};
+    struct holder_call calls[HOLDERS_MAX];
+    uint32_t members[HOLDERS_MAX], n = 0;
+    bool readable = true;
+
+    for (uint32_t i = 0; i < g->n; i++) {
+        const int index = stripe_fragment_at(h, g->of[i].position);
+
+        if (index < 0 || x->fragments[index].health == FRAGMENT_IS_INTACT || g->of[i].status < 0 || !(st->rows[i] >> g->of[i].position & 1))
+            continue;
+        calls[n] = (struct holder_call){.store = g->of[i].store, .type = MSG_FRAGMENT_GET, .flags = FRAGMENT_CONFIRM, .key = st->key,
+                                        .rows = parts.rows};
+        calls[n].key.position = g->of[i].position;
+        members[n++] = i;
+    }
+    (void)holders_call(g, calls, n);
+    for (uint32_t i = 0; i < n; i++) {
+        if (calls[i].status == 0)
+            stripe_parts_add(&parts, (uint32_t)stripe_fragment_at(h, calls[i].key.position), NULL, calls[i].intact);
+        else if (calls[i].status != -TC_E_CHUNK_CORRUPT && calls[i].status != -TC_E_NOENT)
+            g->of[members[i]].status = calls[i].status;
+    }
+    fiber_release(g->f, mark);
+    for (uint32_t i = 0; i < h->k + h->m; i++) {
+        if (x->fragments[i].health == FRAGMENT_IS_INTACT)
+            stripe_parts_add(&parts, i, NULL, block_mask_of(parts.rows));
+    }
+    work_count(WORK_ITEMS, h->n_blocks / 4);
+    for (uint32_t i = 0; i < h->k; i++)
+        x->available[i] = stripe_rows_available(h, &parts, i);
+    for (struct stripe_frame frame = {0}; readable && stripe_frame_next(h, &frame);)
+        readable = stripe_frame_available(h, x->available, frame);
+    return readable;
+}
+
 static struct finding *describe(const struct listed_stripe *st, uint64_t id)
 {
     const struct classes *c = st->group->s->map->classes;
@@ -123,7 +166,8 @@ static struct finding *describe(const struct listed_stripe *st, uint64_t id)
     }
     x->stripe = (struct audited_stripe){.id = id, .class_name = wire_str_of(x->class_name), .k = k,
                                         .fragment_bytes = st->header.fragment_bytes, .fragments = {x->fragments, width}};
-    if (intact >= k)
+    x->by_rows = intact < k;
+    if (intact >= k || judge_rows(st, x))
         x->stripe.health = intact == width ? STRIPE_IS_INTACT : STRIPE_IS_DEGRADED;
     else
         x->stripe.health = intact + silent >= k ? STRIPE_IS_UNAVAILABLE : STRIPE_IS_LOST;
@@ -133,6 +177,7 @@ static struct finding *describe(const struct listed_stripe *st, uint64_t id)
 static void match_stripe(struct inquiry *q, struct listed_stripe *st, struct block_version *versions)
 {
     const uint64_t id = st->key.stripe.hash + st->key.stripe.number + st->group->id;
+    struct stripe_frame frame = {0};
     struct finding *x = NULL;
 
     q->seen += id;
@@ -140,6 +185,7 @@ static void match_stripe(struct inquiry *q, struct listed_stripe *st, struct blo
     work_count(WORK_ITEMS, 1 + st->header.n_blocks / 16);
     for (const struct block_version *v = versions; v < versions + st->header.n_blocks; v++) {
         const uint32_t b = v->block % BLOCKS_PER_CHUNK;
+        uint32_t health;
 
         if (v->block / BLOCKS_PER_CHUNK != q->req.index % SPAN_CHUNKS || !q->blocks[b].stub || q->blocks[b].vepoch != v->vepoch ||
             q->blocks[b].vseq != v->vseq)
@@ -147,8 +193,15 @@ static void match_stripe(struct inquiry *q, struct listed_stripe *st, struct blo
         if (!x && q->req.verify && !is_among(q->req.verified, id))
             read_fragments(st);
         x = x ? x : describe(st, id);
-        if (!q->best[b] || x->stripe.health >= q->best[b]->stripe.health)
+        health = x->stripe.health;
+        while (x->by_rows && frame.first + frame.count <= v - versions && stripe_frame_next(&st->header, &frame))
+            ;
+        if (x->by_rows && stripe_frame_available(&st->header, x->available, frame))
+            health = STRIPE_IS_DEGRADED;
+        if (health > q->health[b] || !q->best[b] || (health == q->health[b] && x->stripe.health >= q->best[b]->stripe.health)) {
             q->best[b] = x;
+            q->health[b] = (uint8_t)health;
+        }
     }
 }
 
@@ -182,6 +235,7 @@ static int match_layouts(struct inquiry *q)
     int r = 0;
 
     memset(q->best, 0, sizeof q->best);
+    memset(q->health, STRIPE_IS_LOST, sizeof q->health);
     q->seen = 0;
     q->unseen = q->unreadable = false;
     for (uint32_t i = 0; i < n; i++)
@@ -191,7 +245,7 @@ static int match_layouts(struct inquiry *q)
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
         const uint32_t least = !q->blocks[b].stub ? STRIPE_IS_INTACT : q->unseen ? STRIPE_IS_UNAVAILABLE : STRIPE_IS_LOST;
 
-        q->health[b] = (uint8_t)(q->best[b] ? MAX(q->best[b]->stripe.health, least) : least);
+        q->health[b] = (uint8_t)MAX((uint32_t)q->health[b], least);
         q->unreadable = q->unreadable || q->health[b] < STRIPE_IS_DEGRADED;
     }
     return r;

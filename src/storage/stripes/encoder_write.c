@@ -51,7 +51,7 @@ static uint32_t take_from_stripe(struct draft *d, const struct span_stripe *st, 
 
         if (order == 0 && !d->blocks[i]) {
             found++;
-            if (blocks)
+            if (blocks && blocks[k])
                 take_block(d, i, blocks[k], sums[k]);
         }
         i += order <= 0;
@@ -72,7 +72,7 @@ static void fetch_from_stripes(struct draft *d)
         if (take_from_stripe(d, st, NULL, NULL)) {
             const int status = holders_fetch_blocks(&st->listed, blocks, sums);
 
-            if (status == 0)
+            if (status == 0 || status == -TC_E_NODATA)
                 take_from_stripe(d, st, blocks, sums);
             d->unsure = d->unsure || (status < 0 && status != -TC_E_NODATA);
         }

@@ -128,28 +128,38 @@ static bool is_garbage(const struct listed_stripe *st)
     return true;
 }
 
-/* Gives a member the fragment @key if that has its position. Failing that, it makes sure that the member has a row with the header. */
+/*
+ * Gives a member the fragment @key, or its intact blocks, if that has its position. Failing that, it makes sure that the member has a row
+ * with the header, and returns 1 if the member could not take what this node can read.
+ */
 static int give(const struct listed_stripe *st, uint32_t member, const struct fragment_key *key)
 {
     const struct holder_group *g = st->group;
     struct holder_call put = {.store = g->of[member].store, .type = MSG_FRAGMENT_PUT, .flags = FRAGMENT_COPY, .key = *key,
                               .header = st->header.bytes};
+    bool refused = false;
+    int r;
 
     put.key.position = g->of[member].position;
     if (put.key.position == key->position) {
         const size_t mark = fiber_mark(g->f);
-        int r = stripe_turn(g->f, g->s);
+        bool corrupt;
 
+        r = stripe_turn(g->f, g->s);
         if (r == 0)
             r = fragment_read(g->f, g->s->cs, key, &put.data);
-        if (r == 0)
-            r = holders_call(g, &put, 1);
+        corrupt = r == -TC_E_CHUNK_CORRUPT;
+        if (r == 0 || corrupt)
+            r = corrupt ? holders_give_blocks(st, put.store, key) : holders_call(g, &put, 1);
         fiber_release(g->f, mark);
-        if (r != -TC_E_CHUNK_CORRUPT && r != -TC_E_IO && r != -TC_E_NOSPC)
+        refused = r == -TC_E_CHUNK_CORRUPT || r == -TC_E_IO || r == -TC_E_NOSPC;
+        if (!refused && (r < 0 || !corrupt))
             return r;
+        refused = refused && (corrupt || put.data);
         put.data = NULL;
     }
-    return holders_call(g, &put, 1);
+    r = holders_call(g, &put, 1);
+    return r < 0 ? r : refused;
 }
 
 /* Once all members at the stripe's positions have a row, neither a new holder nor a former one can take it for garbage. */
@@ -169,6 +179,7 @@ static int hand_over(struct holder_group *g, const struct fragment_row *row)
         if (!may_use(&st, m->position) || !map_store_there(g->s->map, m->store))
             continue;
         r = m->status < 0 || has_own(&st, st.intact, i) ? m->status : give(&st, i, &row->key);
+        r = MIN(r, 0);
         recorded = recorded || m->in_c1;
     }
     if (r == -TC_E_FENCED) /* A member has seen the trim of the dead inode. */

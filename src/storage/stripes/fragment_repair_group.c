@@ -105,13 +105,18 @@ static bool is_due(const struct group_pass *p, const struct listed_stripe *st)
 
 /* ---- one stripe ---- */
 
-/* Without @data, this records a placeholder. */
-static int store(const struct group_pass *p, const struct listed_stripe *st, struct buf *data)
+/* Without @data, this records a placeholder. @intact is NULL unless the data lacks blocks. */
+static int store(const struct group_pass *p, const struct listed_stripe *st, struct buf *data, const struct block_mask *intact)
 {
     struct holder_call put = {.store = p->g->s->id.store, .type = MSG_FRAGMENT_PUT, .flags = FRAGMENT_COPY, .key = own_key(p, st),
                               .header = st->header.bytes, .data = data};
-    const int r = holders_call(p->g, &put, 1);
+    int r;
 
+    if (intact) {
+        put.rows = data->len / BLOCK_SIZE;
+        put.intact = *intact;
+    }
+    r = holders_call(p->g, &put, 1);
     if (r == 0 && is_incomplete(st)) /* A DROP may have overtaken this copy. */
         finder_note(p->g->s, st->key.ino, st->key.span);
     return r == -TC_E_FENCED ? 0 : r; /* The inode has been deleted. */
@@ -121,10 +126,10 @@ static int store(const struct group_pass *p, const struct listed_stripe *st, str
 static int store_placeholder(const struct group_pass *p, const struct listed_stripe *st)
 {
     if (st->header.k)
-        return store(p, st, NULL);
+        return store(p, st, NULL, NULL);
     if (is_incomplete(st))
         return 0;
-    return all_answered(p->g) ? store(p, st, NULL) : STRIPE_WAITS;
+    return all_answered(p->g) ? store(p, st, NULL, NULL) : STRIPE_WAITS;
 }
 
 /* A new holder cannot copy a stripe without a header, so the gap stays open until this node has looked for that in its file. */
@@ -190,9 +195,18 @@ static int do_without(const struct group_pass *p, const struct listed_stripe *st
     return TC_RULE(ROW_STAYS) ? store_placeholder(p, st) : 0;
 }
 
+/* The blocks that could be obtained protect their rows, and a leaving member may be the only one that has them. */
+static int store_rest(const struct group_pass *p, const struct listed_stripe *st, struct buf *data, const struct block_mask *intact)
+{
+    const int r = block_mask_count(*intact) && !is_incomplete(st) ? store(p, st, data, intact) : 0;
+
+    return r == -TC_E_CHUNK_CORRUPT || (r == -TC_E_NOSPC && p->kind == PASS_REPAIR) ? 0 : r; /* The node keeps the file that it has. */
+}
+
 static int fetch(const struct group_pass *p, const struct listed_stripe *st)
 {
     struct storage_server *s = p->g->s;
+    struct block_mask intact = {0};
     struct buf *data = NULL;
     int fetched, r;
 
@@ -202,8 +216,10 @@ static int fetch(const struct group_pass *p, const struct listed_stripe *st)
         node_space_stops_copy(s, groups_find(groups_of_map(s->map), p->g->id), (uint64_t)s->stats.copying * CHUNK_SIZE))
         return -TC_E_NOSPC;
     counts_copy(s, true, false);
-    fetched = uses(st, p->position) ? holders_fetch_fragment(st, p->position, &data) : -TC_E_NODATA;
-    r = fetched == 0 ? store(p, st, data) : do_without(p, st, fetched);
+    fetched = uses(st, p->position) ? holders_fetch_fragment(st, p->position, &data, &intact) : -TC_E_NODATA;
+    r = fetched == 0 ? store(p, st, data, NULL) : store_rest(p, st, data, &intact);
+    if (fetched < 0 && r == 0)
+        r = do_without(p, st, fetched);
     counts_copy(s, false, fetched == 0 && r == 0);
     return r;
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Serves the requests for this node's fragments (PROTOCOL 23.7). Every condition on the map is tested again after a wait for the disk. */
+#include "common/base/block_checksum.h"
 #include "common/base/test_rules.h"
+#include "common/base/work.h"
 #include "common/store/space_marks.h"
 #include "storage/chunks/span_list.h"
 #include "storage/stripes/holders.h"
@@ -106,20 +108,85 @@ static int list(struct fiber *f, const struct asked *a, const struct fragment_ke
     return 0;
 }
 
+/* Adds the blocks of a copy that lacks some to those that this node has. */
+static int put_blocks(struct fiber *f, struct asked *a, const struct fragment_key *key, const struct buf *given)
+{
+    const uint32_t rows = given->len / BLOCK_SIZE;
+    struct block_mask offered, intact = {0};
+    struct buf *own = NULL, *merged;
+    uint32_t before;
+    int r = fragment_payload_check(given, rows, a->req->intact, a->req->sum, &offered);
+
+    if (r == 0) /* This reads the disk instead of the page cache, because the sender may then be given up. */
+        r = fragment_read(f, a->s->cs, key, &own);
+    if (r != -TC_E_CHUNK_CORRUPT && r != -TC_E_NOENT)
+        return r;
+    r = fragment_read_blocks(f, a->s->cs, key, 0, rows, &own, &intact);
+    if (r < 0 && r != -TC_E_CHUNK_CORRUPT && r != -TC_E_NOENT)
+        return r;
+    before = block_mask_count(intact);
+    merged = fiber_own_buf(f, buf_new(given->len));
+    merged->len = given->len;
+    work_count(WORK_ITEMS, 2 * (uint64_t)rows);
+    for (size_t b = 0; b < rows; b++) {
+        const struct buf *from = block_mask_has(&intact, b) ? own : block_mask_has(&offered, b) ? given : NULL;
+
+        if (from) {
+            memcpy(merged->data + b * BLOCK_SIZE, from->data + b * BLOCK_SIZE, BLOCK_SIZE);
+            block_mask_add(&intact, b);
+        } else {
+            memset(merged->data + b * BLOCK_SIZE, 0, BLOCK_SIZE);
+        }
+    }
+    if (block_mask_count(intact) == before)
+        return 0;
+    return fragment_write_blocks(f, a->s->cs, key, slice_of(a->req->header.p, a->req->header.n), merged, &intact,
+                                 (struct fragment_guard){may_put, a});
+}
+
 static int put(struct fiber *f, struct asked *a, const struct fragment_key *key, struct buf *data)
 {
     const bool copy = a->req->flags & FRAGMENT_COPY;
     int r;
 
-    if (!copy && !data)
+    if ((!copy && !data) || (a->req->intact.n && !(copy && data)))
         return -TC_E_INVAL;
     if (!copy && space_of(a->s, 0) == HOLDER_FULL)
         return -TC_E_NOSPC;
-    r = fragment_write(f, a->s->cs, key, slice_of(a->req->header.p, a->req->header.n), data, (struct fragment_guard){may_put, a});
-    if (r == 0 && !data)
+    if (a->req->intact.n)
+        r = put_blocks(f, a, key, data);
+    else
+        r = fragment_write(f, a->s->cs, key, slice_of(a->req->header.p, a->req->header.n), data, (struct fragment_guard){may_put, a});
+    if (r == 0 && (!data || a->req->intact.n))
         fragment_repair_note(a->s, key->group);
     if (r == 0 && check_epoch(a) < 0)
         former_holder_note(a->s, key->group);
+    return r;
+}
+
+int holder_read_range(struct fiber *f, struct storage_server *s, const struct fragment_req *req, struct buf **ret_data,
+                      struct fragment_res *res)
+{
+    const struct fragment_key key = fragment_key_of(req->group, &req->id);
+    const uint64_t began = env_now(s->env);
+    struct block_mask intact = block_mask_of(req->count);
+    int r;
+
+    *res = (struct fragment_res){0};
+    pace_client(&s->pace, began);
+    if (req->flags & FRAGMENT_PARTIAL)
+        r = fragment_read_blocks(f, s->cs, &key, req->first, req->count, ret_data, &intact);
+    else
+        r = fragment_read_range(f, s->cs, &key, req->first, req->count, ret_data);
+    if (r == 0 && block_mask_count(intact) < req->count) {
+        work_count(WORK_ITEMS, req->count);
+        res->intact = (struct wire_bin){memcpy(fiber_alloc(f, sizeof intact, NULL), &intact, sizeof intact), sizeof intact};
+        res->sum = bytes_sum((*ret_data)->data, (*ret_data)->len);
+    }
+    if (r == -TC_E_CHUNK_CORRUPT || res->intact.n)
+        fragment_repair_note(s, key.group);
+    else if (r == 0)
+        pace_served(&s->pace, PACE_READ, env_now(s->env), env_now(s->env) - began);
     return r;
 }
 
@@ -131,6 +198,8 @@ int holder_serve(struct fiber *f, struct storage_server *s, uint16_t type, const
     int r = check_epoch(&a);
 
     *res = (struct fragment_res){0};
+    if (type == MSG_FRAGMENT_GET && req->count)
+        return holder_read_range(f, s, req, data, res);
     if (type == MSG_FRAGMENT_LIST && req->group_epoch == HOLDER_ANY_EPOCH && group_of(&a)) {
         r = list(f, &a, &key, res);
         res->gap = res->gap || s->map->epoch != req->began;

@@ -2,6 +2,7 @@
 /* Implements the calls of holders.h. */
 #include "storage/stripes/holders.h"
 
+#include "common/base/block_checksum.h"
 #include "common/base/work.h"
 
 #define LIST_NS (5 * NS_PER_S)
@@ -40,9 +41,35 @@ bool holder_group_current(const struct holder_group *g)
 
 static struct fragment_req request_of(const struct holder_group *g, const struct holder_call *c)
 {
-    return (struct fragment_req){.store = c->store, .barrier = g->s->map->epoch, .began = g->began, .group = g->id, .group_epoch = g->epoch,
-                                 .id = fragment_id_of(&c->key), .has_id = true, .flags = c->flags,
-                                 .header = {c->header.data, (uint32_t)c->header.len}};
+    struct fragment_req req = {.store = c->store, .barrier = g->s->map->epoch, .began = g->began, .group = g->id, .group_epoch = g->epoch,
+                               .id = fragment_id_of(&c->key), .has_id = true, .flags = c->flags,
+                               .header = {c->header.data, (uint32_t)c->header.len}};
+
+    if (c->rows && c->type == MSG_FRAGMENT_GET) {
+        req.flags |= FRAGMENT_PARTIAL;
+        req.count = c->rows;
+    } else if (c->rows) {
+        work_count(WORK_ITEMS, c->rows);
+        req.intact = (struct wire_bin){c->intact.bits, sizeof c->intact.bits};
+        req.sum = bytes_sum(c->data->data, c->data->len);
+    }
+    return req;
+}
+
+int fragment_payload_check(const struct buf *data, uint32_t rows, struct wire_bin intact, uint64_t sum, struct block_mask *ret)
+{
+    struct block_mask blocks;
+
+    if (!rows || rows > BLOCKS_PER_CHUNK || (data && data->len != rows * BLOCK_SIZE) || (intact.n && intact.n != sizeof blocks.bits))
+        return -TC_E_BAD_MESSAGE;
+    work_count(WORK_ITEMS, intact.n ? rows : 0);
+    if (intact.n && data && bytes_sum(data->data, data->len) != sum)
+        return -TC_E_BAD_MESSAGE;
+    blocks = block_mask_of(rows);
+    for (uint32_t i = 0; i < intact.n; i++)
+        blocks.bits[i] &= intact.p[i];
+    *ret = blocks;
+    return 0;
 }
 
 static void take_answer(const struct holder_group *g, struct holder_call *c, struct rpc_answer *a)
@@ -91,6 +118,10 @@ static void call_once(const struct holder_group *g, struct holder_call *calls, u
     for (uint32_t i = 0; i < n; i++) {
         if (answers[i])
             take_answer(g, &calls[i], answers[i]);
+    }
+    for (struct holder_call *c = calls; c < calls + n; c++) {
+        if ((due >> (c - calls) & 1) && c->status == 0 && c->rows && c->type == MSG_FRAGMENT_GET)
+            c->status = fragment_payload_check(c->data, c->rows, c->res.intact, c->res.sum, &c->intact);
     }
 }
 
@@ -239,7 +270,11 @@ struct fetch {
     const struct listed_stripe *st;
     struct fragment_set *set;
     uint8_t tried[HOLDERS_MAX]; /* like st->rows */
+    uint8_t corrupt[HOLDERS_MAX]; /* those that their holders have found corrupt */
     int index;                  /* of the fragment that is wanted, or -1 for the blocks */
+    struct stripe_parts parts;  /* if too few fragments are intact */
+    struct fragment_set *result; /* either `set`, or what has been decoded from the parts */
+    struct block_mask intact;   /* the blocks that the wanted fragment has there */
     const uint8_t **blocks;
     uint64_t *sums;
     int status, failure; /* of the decoding, and of a GET that proves nothing */
@@ -288,6 +323,8 @@ static bool fetch_more(struct fetch *x, uint32_t missing)
             x->set->of[stripe_fragment_at(&x->st->header, c->key.position)] = buf_ref(c->data);
         else if (c->status != -TC_E_CHUNK_CORRUPT && c->status != -TC_E_NOENT)
             x->failure = c->status ? c->status : -TC_E_BAD_MESSAGE;
+        for (uint32_t i = 0; i < x->st->group->n && c->status == -TC_E_CHUNK_CORRUPT; i++)
+            x->corrupt[i] |= (uint8_t)((unsigned)(x->st->group->of[i].store == c->store) << c->key.position);
     }
     fiber_release(x->st->group->f, mark);
     return n;
@@ -301,12 +338,68 @@ static void decode_job(void *arg)
     x->status = x->index < 0 ? stripe_decode(h, x->set, x->blocks, x->sums) : stripe_rebuild(h, x->set, (uint32_t)x->index);
 }
 
+static void decode_rows_job(void *arg)
+{
+    struct fetch *x = arg;
+    const struct stripe_header *h = &x->st->header;
+    struct buf *out;
+
+    for (uint32_t i = 0; i < h->k + h->m; i++) {
+        const struct buf *whole = x->set->of[i];
+
+        if (whole && fragment_hash(whole->data, whole->len) == h->hashes[i])
+            stripe_parts_add(&x->parts, i, whole->data, block_mask_of(x->parts.rows));
+        else if (whole)
+            x->failure = -TC_E_BAD_MESSAGE;
+    }
+    if (x->index < 0) {
+        x->status = stripe_decode_rows(h, &x->parts, x->result, x->blocks, x->sums);
+        return;
+    }
+    out = x->result->of[x->index] = buf_new(h->fragment_bytes);
+    out->len = h->fragment_bytes;
+    x->intact = stripe_rebuild_rows(h, &x->parts, (uint32_t)x->index, out->data);
+    if (block_mask_count(x->intact) < x->parts.rows)
+        x->status = -TC_E_NODATA;
+    else
+        x->status = fragment_hash(out->data, out->len) == h->hashes[x->index] ? 0 : -TC_E_CHUNK_CORRUPT;
+}
+
+/* Adds the intact blocks of the corrupt fragments to the intact fragments, and decodes each row on its own. */
+static int fetch_by_rows(struct fetch *x)
+{
+    const struct holder_group *g = x->st->group;
+    struct holder_call calls[HOLDERS_MAX];
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < g->n; i++) {
+        const uint8_t position = g->of[i].position;
+
+        if (!(x->corrupt[i] >> position & 1) || x->set->of[stripe_fragment_at(&x->st->header, position)])
+            continue;
+        calls[n] = (struct holder_call){.store = g->of[i].store, .type = MSG_FRAGMENT_GET, .key = x->st->key, .rows = x->parts.rows};
+        calls[n++].key.position = position;
+    }
+    (void)holders_call(g, calls, n);
+    for (const struct holder_call *c = calls; c < calls + n; c++) {
+        if (c->status == 0)
+            stripe_parts_add(&x->parts, (uint32_t)stripe_fragment_at(&x->st->header, c->key.position), c->data->data, c->intact);
+        else if (c->status != -TC_E_CHUNK_CORRUPT && c->status != -TC_E_NOENT)
+            x->failure = c->status;
+    }
+    x->result = fragment_set_new(g->f);
+    stripe_job(g->f, g->s, decode_rows_job, x);
+    return x->status == -TC_E_NODATA && x->failure ? x->failure : x->status;
+}
+
 static int fetch(struct fetch *x)
 {
     const struct holder_group *g = x->st->group;
 
     ASSERT(x->st->header.k);
-    x->set = fragment_set_new(g->f);
+    x->set = x->result = fragment_set_new(g->f);
+    x->parts.rows = x->st->header.fragment_bytes / BLOCK_SIZE;
+    x->intact = block_mask_of(x->parts.rows);
     for (;;) {
         uint32_t have = 0;
 
@@ -318,22 +411,34 @@ static int fetch(struct fetch *x)
                 return x->status;
             x->failure = -TC_E_BAD_MESSAGE; /* A fragment that its holder had checked was corrupted on the way. */
         } else if (!fetch_more(x, x->st->header.k - have)) {
-            return x->failure ? x->failure : -TC_E_NODATA;
+            return fetch_by_rows(x);
         }
     }
 }
 
-int holders_fetch_fragment(const struct listed_stripe *st, uint32_t position, struct buf **ret_data)
+int holders_fetch_fragment(const struct listed_stripe *st, uint32_t position, struct buf **out, struct block_mask *intact)
 {
     struct fetch x = {.st = st, .index = stripe_fragment_at(&st->header, position)};
     const int r = x.index < 0 ? -TC_E_INVAL : fetch(&x);
 
-    if (r == 0)
-        *ret_data = x.set->of[x.index];
+    if (r == 0 || r == -TC_E_NODATA) {
+        *out = x.result->of[x.index];
+        *intact = x.intact;
+    }
     return r;
 }
 
 int holders_fetch_blocks(const struct listed_stripe *st, const uint8_t **blocks, uint64_t *sums)
 {
     return fetch(&(struct fetch){.st = st, .index = -1, .blocks = blocks, .sums = sums});
+}
+
+int holders_give_blocks(const struct listed_stripe *st, uint64_t store, const struct fragment_key *key)
+{
+    const struct holder_group *g = st->group;
+    struct holder_call put = {.store = store, .type = MSG_FRAGMENT_PUT, .flags = FRAGMENT_COPY, .key = *key, .header = st->header.bytes,
+                              .rows = st->header.fragment_bytes / BLOCK_SIZE};
+    const int r = put.rows ? fragment_read_blocks(g->f, g->s->cs, key, 0, put.rows, &put.data, &put.intact) : -TC_E_CHUNK_CORRUPT;
+
+    return r == 0 ? holders_call(g, &put, 1) : r == -TC_E_CHUNK_CORRUPT ? 0 : r;
 }

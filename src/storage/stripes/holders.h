@@ -70,6 +70,8 @@ struct holder_call {
     struct fragment_key key;
     struct slice header; /* for PUT */
     struct buf *data;    /* the payload of a PUT, or the result of a GET */
+    uint32_t rows;       /* If this is not 0, the fragment has so many blocks, and the call is about those that are ... */
+    struct block_mask intact; /* ... in this set, which is a result of a GET. */
     int status;
     struct fragment_res res;
 };
@@ -79,10 +81,19 @@ int holders_call(const struct holder_group *g, struct holder_call *calls, uint32
 
 /*
  * These read enough fragments of a stripe with a header from the members that have listed them, and decode on a worker thread. The caller
- * has a turn. NODATA means that every such member was tried, and that too many fragments are corrupt or gone. Other errors prove nothing.
+ * has a turn. NODATA means that every such member was tried, and that too many blocks of some row are corrupt or gone. The results then
+ * have the rest, as after stripe_rebuild_rows() and stripe_decode_rows(). Other errors prove nothing.
  */
-TC_MUST_CHECK int holders_fetch_fragment(const struct listed_stripe *st, uint32_t position, struct buf **ret_data);
-TC_MUST_CHECK int holders_fetch_blocks(const struct listed_stripe *st, const uint8_t **blocks, uint64_t *sums); /* as stripe_decode() */
+TC_MUST_CHECK int holders_fetch_fragment(const struct listed_stripe *st, uint32_t position, struct buf **out, struct block_mask *intact);
+TC_MUST_CHECK int holders_fetch_blocks(const struct listed_stripe *st, const uint8_t **blocks, uint64_t *sums);
+/* Finds the blocks that a payload with the wire fields @intact and @sum has among its @rows, or fails with BAD_MESSAGE. */
+TC_MUST_CHECK int fragment_payload_check(const struct buf *data, uint32_t rows, struct wire_bin intact, uint64_t sum,
+                                         struct block_mask *ret);
+/*
+ * Gives the member @store the intact blocks of this node's corrupt fragment @key. The caller has a turn. Returns 0 if that member then has
+ * all of them, and CHUNK_CORRUPT if it cannot take them.
+ */
+TC_MUST_CHECK int holders_give_blocks(const struct listed_stripe *st, uint64_t store, const struct fragment_key *key);
 /* Returns an empty set that belongs to the fiber. */
 struct fragment_set *fragment_set_new(struct fiber *f);
 
@@ -102,6 +113,9 @@ bool stripe_back_off(struct fiber *f, unsigned *tries);
 /* Serves a request of this node or another. *@data is the payload of a PUT, or receives that of a GET. */
 TC_MUST_CHECK int holder_serve(struct fiber *f, struct storage_server *s, uint16_t type, const struct fragment_req *req, struct buf **data,
                                struct fragment_res *res);
+/* The part of it that serves a GET of a range. */
+TC_MUST_CHECK int holder_read_range(struct fiber *f, struct storage_server *s, const struct fragment_req *req, struct buf **ret_data,
+                                    struct fragment_res *res);
 /* Reads a fragment in a turn of its own, so that a lost row gets its header back. Returns 1 if it is intact, and 0 if it is unusable. */
 TC_MUST_CHECK int holder_recover_header(struct fiber *f, struct storage_server *s, const struct fragment_key *key);
 /* Whether the pause forbids deleting fragments of live inodes on evidence from a round that began at the map epoch @began. */

@@ -105,36 +105,22 @@ static void reply_data(struct request *q, int status, const struct wire_schema *
 {
     if (status == 0 && env_backlogged(q->s->port, q->peer, q->s->cfg.memory.unsent + q->s->cfg.memory.reads / 2))
         status = -TC_E_BACKPRESSURE;
-    request_reply(q, status, schema, res, status == 0 ? buf_ref(data) : NULL);
-}
-
-int holder_read_range(struct fiber *f, struct storage_server *s, const struct fragment_req *req, struct buf **ret_data)
-{
-    const struct fragment_key key = fragment_key_of(req->group, &req->id);
-    const uint64_t began = env_now(s->env);
-    int r;
-
-    pace_client(&s->pace, began);
-    r = fragment_read_range(f, s->cs, &key, req->first, req->count, ret_data);
-    if (r == 0)
-        pace_served(&s->pace, PACE_READ, env_now(s->env), env_now(s->env) - began);
-    if (r == -TC_E_CHUNK_CORRUPT)
-        fragment_repair_note(s, key.group);
-    return r;
+    request_reply(q, status, schema, res, status == 0 && data ? buf_ref(data) : NULL);
 }
 
 static int serve_range(struct fiber *f, void *arg)
 {
     struct request *q = arg;
     struct read_share *share = &q->s->stripes->reader->ranges;
+    struct fragment_res res;
     struct buf *data = NULL;
     int r;
 
     share->requests++;
     read_share_claim(f, q->s, share, (uint64_t)q->fragment.count * BLOCK_SIZE);
-    r = holder_read_range(f, q->s, &q->fragment, &data);
+    r = holder_read_range(f, q->s, &q->fragment, &data, &res);
     share->requests--;
-    reply_data(q, r, &fragment_res_schema, &(struct fragment_res){0}, data);
+    reply_data(q, r, &fragment_res_schema, &res, q->fragment.flags & FRAGMENT_CONFIRM ? NULL : data);
     return 0;
 }
 

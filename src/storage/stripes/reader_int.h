@@ -64,8 +64,6 @@ void read_share_claim(struct fiber *f, struct storage_server *s, struct read_sha
 typedef int stub_read_fn(struct fiber *f, struct storage_server *s, struct stub_read *rd);
 /* Calls @fn, or takes the result of an identical call that is under way. */
 TC_MUST_CHECK int stub_read_merged(struct fiber *f, struct storage_server *s, struct stub_read *rd, stub_read_fn *fn);
-/* Serves a FRAGMENT_GET with a range, for this node or another. */
-TC_MUST_CHECK int holder_read_range(struct fiber *f, struct storage_server *s, const struct fragment_req *req, struct buf **ret_data);
 
 /* ---- reader_watch.c ---- */
 
@@ -90,5 +88,5 @@ void reader_forget_spans(struct stripe_reader *r);
 
 /* ---- reader_range.c ---- */
 
-/* Reads those missing stubs that @st has. Errors: NODATA if too many of its fragments are corrupt or gone, and AGAIN. */
+/* Reads those missing stubs that @st has. Errors: NODATA if too many blocks of some row are corrupt or gone, and AGAIN. */
 TC_MUST_CHECK int stripe_read_missing(struct fiber *f, struct storage_server *s, const struct known_stripe *st, struct stub_read *rd);

@@ -38,6 +38,7 @@ struct range {
     uint32_t n_sources;
     const uint8_t *data[STRIPE_WIDTH_MAX];
     uint32_t have; /* a bit for each of `data` */
+    struct stripe_parts parts; /* those, and the ranges that have corrupt blocks */
     bool in_doubt; /* Some source may have an intact range that it has not delivered. */
 };
 
@@ -80,7 +81,7 @@ static void find_sources(struct range *r)
 static struct fragment_req request_for(const struct range *r, const struct source *src)
 {
     const struct known_stripe *st = r->x->st;
-    struct fragment_req req = {.group = st->key.group, .id = fragment_id_of(&st->key), .has_id = true,
+    struct fragment_req req = {.group = st->key.group, .id = fragment_id_of(&st->key), .has_id = true, .flags = FRAGMENT_PARTIAL,
                                .first = r->first, .count = r->count};
 
     req.id.position = st->header.positions[src->index];
@@ -92,14 +93,30 @@ static bool suffices(const struct range *r, uint32_t fragments)
     return (fragments >> r->index & 1) || (uint32_t)__builtin_popcount(fragments) >= r->x->st->header.k;
 }
 
-static void source_end(struct range *r, struct source *src, int status, const struct buf *data)
+static bool is_complete(const struct range *r)
 {
+    if (suffices(r, r->have))
+        return true;
+    if (r->parts.n == (uint32_t)__builtin_popcount(r->have))
+        return false;
+    work_count(WORK_ITEMS, r->count / 8);
+    return block_mask_count(stripe_rows_available(&r->x->st->header, &r->parts, r->index)) == r->count;
+}
+
+/* A source that was given up may still answer, so this can be called twice, but only once with data. */
+static void source_end(struct range *r, struct source *src, int status, const struct buf *data, const struct fragment_res *res)
+{
+    struct block_mask intact;
+
     src->state = ENDED;
-    if (status == 0 && data && data->len == r->count * BLOCK_SIZE) {
+    if (status != 0 || !data || fragment_payload_check(data, r->count, res->intact, res->sum, &intact) < 0) {
+        r->in_doubt = r->in_doubt || (status != -TC_E_NOENT && status != -TC_E_CHUNK_CORRUPT);
+        return;
+    }
+    stripe_parts_add(&r->parts, src->index, data->data, intact);
+    if (block_mask_count(intact) == r->count) {
         r->data[src->index] = data->data;
         r->have |= 1U << src->index;
-    } else if (status != -TC_E_NOENT && status != -TC_E_CHUNK_CORRUPT) {
-        r->in_doubt = true;
     }
 }
 
@@ -112,7 +129,7 @@ static uint32_t judge_sources(struct range *r)
         const enum read_prospect p = src->state == ASKED ? reader_prospect(r->x->s, src->store, src->asked_at, READER_SLOW_NS) : READ_LATE;
 
         if (p == READ_HOPELESS)
-            source_end(r, src, -TC_E_DEADLINE, NULL);
+            source_end(r, src, -TC_E_DEADLINE, NULL, NULL);
         expected |= (uint32_t)(p == READ_EXPECTED) << src->index;
     }
     return expected;
@@ -145,7 +162,8 @@ static void ask_sources(struct range *r)
 static bool await_source(struct range *r)
 {
     struct source *src = r->sources, *end = src + r->n_sources;
-    const struct rpc_answer *a;
+    struct fragment_res res = {0};
+    struct rpc_answer *a;
 
     while (src < end && src->state != ASKED)
         src++;
@@ -154,15 +172,15 @@ static bool await_source(struct range *r)
     if (!src->answer) {
         const struct fragment_req req = request_for(r, src);
         struct buf *data = NULL;
-        const int status = holder_read_range(r->f, r->x->s, &req, &data);
+        const int status = holder_read_range(r->f, r->x->s, &req, &data, &res);
 
-        source_end(r, src, status, data);
+        source_end(r, src, status, data, &res);
     }
     for (uint64_t wait = src->answer ? READER_TICK_NS : 0; (a = rpc_batch_next(r->batch, env_now(r->f->env) + wait)); wait = 0) {
         for (src = r->sources; src->answer != a;)
             src++;
         reader_heard(r->x->s, src->store, a);
-        source_end(r, src, a->status, a->payload);
+        source_end(r, src, rpc_decode(a, &fragment_res_schema, &res), a->payload, &res);
     }
     return true;
 }
@@ -175,7 +193,14 @@ static void decode_range(void *arg)
     ASSERT(status == 0);
 }
 
-/* A failure leaves zeros, and does not stop the other ranges, because their blocks may be all that is left of the stripe. */
+static void decode_rows(void *arg)
+{
+    const struct range *r = arg;
+
+    (void)stripe_rebuild_rows(&r->x->st->header, &r->parts, r->index, r->out);
+}
+
+/* A row that cannot be decoded leaves zeros, and does not stop the others, because their blocks may be all that is left of the stripe. */
 static int read_range(struct fiber *f, void *arg)
 {
     struct range *r = arg;
@@ -183,18 +208,22 @@ static int read_range(struct fiber *f, void *arg)
 
     r->f = f;
     r->batch = rpc_batch_new(f);
+    r->parts.rows = r->count;
     find_sources(r);
     do {
         ask_sources(r);
-    } while (await_source(r) && !suffices(r, r->have));
+    } while (await_source(r) && !is_complete(r));
     if (r->data[r->index]) {
         memcpy(r->out, r->data[r->index], (size_t)r->count * BLOCK_SIZE);
     } else if (suffices(r, r->have)) {
         x->s->stripes->reader->totals.degraded += x->st->header.k > 1;
         compute(f, x->s, r->count, decode_range, r);
     } else {
-        memset(r->out, 0, (size_t)r->count * BLOCK_SIZE);
-        x->status = r->in_doubt || x->status == -TC_E_AGAIN ? -TC_E_AGAIN : -TC_E_NODATA;
+        compute(f, x->s, r->count, decode_rows, r);
+        if (is_complete(r))
+            x->s->stripes->reader->totals.degraded += x->st->header.k > 1;
+        else
+            x->status = r->in_doubt || x->status == -TC_E_AGAIN ? -TC_E_AGAIN : -TC_E_NODATA;
     }
     return 0;
 }

@@ -367,23 +367,26 @@ int stripe_rebuild(const struct stripe_header *h, struct fragment_set *set, uint
     return rebuild(h, set, index, &trusted);
 }
 
-int stripe_decode(const struct stripe_header *h, struct fragment_set *set, const uint8_t **blocks, uint64_t *sums)
+/* Finds the blocks in the data fragments of @set, of which only the rows @available count unless that is NULL. */
+static int unpack(const struct stripe_header *h, struct fragment_set *set, const struct block_mask *available, const uint8_t **blocks,
+                  uint64_t *sums)
 {
-    uint32_t trusted = 0;
     uint8_t *space;
+    int r = 0;
 
-    for (uint32_t i = 0; i < h->k; i++) {
-        const int r = rebuild(h, set, i, &trusted);
-
-        if (r < 0)
-            return r;
-    }
     buf_unref(set->unpacked);
     set->unpacked = buf_new(h->frames.len ? h->n_blocks * BLOCK_SIZE : 0);
     space = set->unpacked->data;
     for (struct stripe_frame frame = {0}; stripe_frame_next(h, &frame);) {
-        const uint8_t *found = frame_blocks(h, set, frame, space);
+        const uint8_t *found;
 
+        if (available && !stripe_frame_available(h, available, frame)) {
+            for (uint32_t b = frame.first; b < frame.first + frame.count; b++)
+                blocks[b] = NULL;
+            r = -TC_E_NODATA;
+            continue;
+        }
+        found = frame_blocks(h, set, frame, space);
         if (!found)
             return -TC_E_CHUNK_CORRUPT;
         if (found == space)
@@ -393,5 +396,86 @@ int stripe_decode(const struct stripe_header *h, struct fragment_set *set, const
             sums[b] = block_sum(found);
         }
     }
-    return content_hash(sums, h->n_blocks) == h->content ? 0 : -TC_E_CHUNK_CORRUPT;
+    return r < 0 || content_hash(sums, h->n_blocks) == h->content ? r : -TC_E_CHUNK_CORRUPT;
+}
+
+int stripe_decode(const struct stripe_header *h, struct fragment_set *set, const uint8_t **blocks, uint64_t *sums)
+{
+    uint32_t trusted = 0;
+
+    for (uint32_t i = 0; i < h->k; i++) {
+        const int r = rebuild(h, set, i, &trusted);
+
+        if (r < 0)
+            return r;
+    }
+    return unpack(h, set, NULL, blocks, sums);
+}
+
+/* ---- rows ---- */
+
+void stripe_parts_add(struct stripe_parts *parts, uint32_t index, const uint8_t *data, struct block_mask intact)
+{
+    ASSERT(parts->n < ARRAY_SIZE(parts->of) && index < STRIPE_WIDTH_MAX);
+    parts->of[parts->n++] = (struct stripe_part){index, data, intact};
+}
+
+struct block_mask stripe_rows_available(const struct stripe_header *h, const struct stripe_parts *parts, uint32_t index)
+{
+    struct block_mask available = {0};
+
+    for (uint32_t row = 0; row < parts->rows; row++) {
+        uint32_t have = 0;
+
+        for (const struct stripe_part *p = parts->of; p < parts->of + parts->n; p++)
+            have |= (uint32_t)block_mask_has(&p->intact, row) << p->index;
+        if ((have >> index & 1) || (uint32_t)__builtin_popcount(have) >= h->k)
+            block_mask_add(&available, row);
+    }
+    return available;
+}
+
+struct block_mask stripe_rebuild_rows(const struct stripe_header *h, const struct stripe_parts *parts, uint32_t index, uint8_t *out)
+{
+    struct block_mask rebuilt = {0};
+
+    for (size_t row = 0; row < parts->rows; row++, out += BLOCK_SIZE) {
+        const uint8_t *blocks[STRIPE_WIDTH_MAX] = {0};
+
+        for (const struct stripe_part *p = parts->of; p < parts->of + parts->n; p++) {
+            if (!blocks[p->index] && block_mask_has(&p->intact, row))
+                blocks[p->index] = p->data + row * BLOCK_SIZE;
+        }
+        if (blocks[index])
+            memcpy(out, blocks[index], BLOCK_SIZE);
+        if (blocks[index] || stripe_rebuild_range(h, blocks, BLOCK_SIZE, index, out) == 0)
+            block_mask_add(&rebuilt, row);
+        else
+            memset(out, 0, BLOCK_SIZE);
+    }
+    return rebuilt;
+}
+
+bool stripe_frame_available(const struct stripe_header *h, const struct block_mask *available, struct stripe_frame frame)
+{
+    const uint32_t rows = h->fragment_bytes / BLOCK_SIZE;
+
+    for (uint32_t b = frame.offset / BLOCK_SIZE; b * BLOCK_SIZE < frame.offset + frame.len; b++) {
+        if (!block_mask_has(&available[b / rows], b % rows))
+            return false;
+    }
+    return true;
+}
+
+int stripe_decode_rows(const struct stripe_header *h, const struct stripe_parts *parts, struct fragment_set *out, const uint8_t **blocks,
+                       uint64_t *sums)
+{
+    struct block_mask available[STRIPE_WIDTH_MAX] = {0};
+
+    ASSERT(parts->rows * BLOCK_SIZE == h->fragment_bytes);
+    for (uint32_t i = 0; i < h->k; i++) {
+        out->of[i] = fragment_new(h);
+        available[i] = stripe_rebuild_rows(h, parts, i, out->of[i]->data);
+    }
+    return unpack(h, out, available, blocks, sums);
 }

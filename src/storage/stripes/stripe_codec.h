@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "storage/chunks/block_mask.h"
 #include "storage/stripes/stripe_format.h"
 
 /* Fragments by their index in the stripe, with NULL for those that are not at hand. The set holds a reference to each. */
@@ -44,3 +45,29 @@ TC_MUST_CHECK int stripe_rebuild_range(const struct stripe_header *h, const uint
 
 /* Turns the frame.len bytes at @packed into frame.count blocks at @out, or returns CHUNK_CORRUPT. The caller verifies their checksums. */
 TC_MUST_CHECK int stripe_frame_unpack(struct stripe_frame frame, const uint8_t *packed, uint8_t *out);
+
+/* ---- Decoding by rows. A *row* is the blocks at the same offset of all fragments, and any k of them determine the others. ---- */
+
+/* The same range of @rows blocks in several fragments. Each fragment may be there twice, from both sets of a transition. */
+struct stripe_parts {
+    uint32_t rows, n;
+    struct stripe_part {
+        uint32_t index;
+        const uint8_t *data; /* borrowed; stripe_rows_available() does not need it */
+        struct block_mask intact;
+    } of[2 * STRIPE_WIDTH_MAX];
+};
+
+void stripe_parts_add(struct stripe_parts *parts, uint32_t index, const uint8_t *data, struct block_mask intact);
+/* Returns the rows in which the block of fragment @index is at hand or can be decoded. */
+struct block_mask stripe_rows_available(const struct stripe_header *h, const struct stripe_parts *parts, uint32_t index);
+/* Also writes those blocks to @out, and zeros for the others. */
+struct block_mask stripe_rebuild_rows(const struct stripe_header *h, const struct stripe_parts *parts, uint32_t index, uint8_t *out);
+/* Whether all bytes of @frame are among the @available rows of the k data fragments. */
+bool stripe_frame_available(const struct stripe_header *h, const struct block_mask *available, struct stripe_frame frame);
+/*
+ * Like stripe_decode(), from @parts that cover whole fragments, into the empty set @out. After NODATA, the blocks that cannot be decoded
+ * are NULL, and no hash has covered the others.
+ */
+TC_MUST_CHECK int stripe_decode_rows(const struct stripe_header *h, const struct stripe_parts *parts, struct fragment_set *out,
+                                     const uint8_t **blocks, uint64_t *sums);
