@@ -10,6 +10,8 @@ const char *quarantine_needed_because(const struct meta_status *leader, uint32_t
         return "some placement groups have no quorum";
     if (leader->holder_groups.unavailable)
         return "some holder groups have too few nodes up";
+    if (leader->unreadable_spans)
+        return "some stripes have lost too many fragments";
     STATUS_FOREACH(p, leader->protection.problems) {
         if (p->code == PROBLEM_NODE_LACKS_FRAGMENTS)
             return "some fragments have not been rebuilt";

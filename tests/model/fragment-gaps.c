@@ -110,8 +110,8 @@ static void transition(const struct state *s, unsigned p, unsigned listed, unsig
         if (s->rows & listed && listed != ALL)
             model_goal(x, GOAL_SKIPPED);
         model_emit(x, &n, "the new holder of position %u skips the stripe", p);
-    } else if (listed == ALL) {
-        record(&n, ON(ROW_STAYS_LOST) ? bit(p) : 0, s->headers, off);
+    } else { /* It does so when all members have answered, or one has found the stripe salvaged. Safety depends on neither. */
+        record(&n, ON(ROW_STAYS_LOST) ? bit(p) : 0, s->headers & listed, off);
         model_goal(x, GOAL_RECORDED);
         model_emit(x, &n, "a new holder takes position %u, whose fragment is lost", p);
     }
@@ -155,8 +155,7 @@ static void close_gap(const struct state *s, unsigned p, unsigned listed, unsign
     const bool header = s->headers & listed;
     const bool needs_row = !has(s->rows, p) && s->rows & listed && (header || !incomplete(s, listed, off));
 
-    if (!needs_row || header || listed == ALL)
-        STEP((n.gaps &= ~bit(p), record(&n, needs_row ? bit(p) : 0, header, off)), "member %u lists %#x and closes its gap", p, listed);
+    STEP((n.gaps &= ~bit(p), record(&n, needs_row ? bit(p) : 0, header, off)), "member %u lists %#x and closes its gap", p, listed);
 }
 
 static void listings(const struct state *s, unsigned p, unsigned off, struct explorer *x)

@@ -362,6 +362,85 @@ START_TEST(a_corrupt_file_is_kept_until_its_read_error_passes)
 }
 END_TEST
 
+static bool lacks_fragments(uint32_t node)
+{
+    struct store_beat_req beat = {0};
+
+    scrub_beat(node_at(node)->server, &beat);
+    return beat.notes & STORE_LACKS_FRAGMENTS;
+}
+
+static uint64_t unreadable_spans(void)
+{
+    char *text = meta_server_status_json(cluster_leader(scene.c)->server);
+    struct meta_status status;
+    uint64_t n;
+
+    meta_status_parse(json_loads(text, 0, NULL), &status);
+    free(text);
+    n = status.unreadable_spans;
+    status_fini(&status);
+    return n;
+}
+
+/* The other holder's disk matters for as long as the rest of the stripe has not been rewritten. */
+START_TEST(a_salvaged_stripe_does_not_hold_back_a_replacement)
+{
+    struct trap *puts;
+
+    start(2, 1, 0);
+    flip(0, 5);
+    flip(2, 5);
+    puts = trap_set((struct trap){.type = MSG_FRAGMENT_PUT, .drop = true});
+    finders_enable(true);
+    scrub();
+    run_ms(4 * LONG_MS);
+    ck_assert(lacks_fragments(holders[0]) && lacks_fragments(holders[2]));
+    trap_stop(puts);
+    AWAIT(!lacks_fragments(holders[0]) && !lacks_fragments(holders[2]));
+    ck_assert_uint_eq(unreadable_spans(), 1);
+    node_power_cut(holders[1]);
+    run_ms(2 * LONG_MS);
+    replace_disk(1);
+    AWAIT(!lacks_fragments(holders[0]) && !lacks_fragments(holders[1]) && !lacks_fragments(holders[2]));
+    ck_assert_uint_eq(unreadable_spans(), 1);
+    file_write(ino, 5, 1);
+    await_tidy();
+}
+END_TEST
+
+START_TEST(a_salvaged_stripe_does_not_keep_a_dead_node_in_its_group)
+{
+    start(2, 1, 1);
+    flip(0, 5);
+    flip(2, 5);
+    finders_enable(true);
+    scrub();
+    AWAIT(stripes_seen(ino, NULL) == 2 && !lacks_fragments(holders[0]) && !lacks_fragments(holders[2]));
+    node_lose_disk(holders[1]);
+    set_admin(holders[1], STORE_DRAIN);
+    AWAIT(holder_at(group, shape.positions[1]) != holders[1]);
+    ck_assert_uint_eq(assert_as_recorded(), 1);
+}
+END_TEST
+
+START_TEST(a_repair_that_needs_a_silent_holder_holds_back_its_replacement)
+{
+    uint64_t old;
+
+    start(2, 1, 0);
+    finders_enable(true);
+    old = cluster_store_of(scene.c, holders[1]);
+    node_lose_disk(holders[1]);
+    flip(0, 5);
+    scrub();
+    run_ms(2 * LONG_MS);
+    store_boot(node_at(holders[1]));
+    run_ms(2 * LONG_MS);
+    ck_assert(lacks_fragments(holders[0]) && cluster_store_of(scene.c, holders[1]) == old);
+}
+END_TEST
+
 static bool is_drained(uint32_t node)
 {
     struct store_beat_req beat = {0};
@@ -422,7 +501,10 @@ int main(void)
                                   random_damage_in_a_large_code, a_lost_row_costs_only_its_compressed_frames,
                                   the_old_stripe_stays_until_its_lost_blocks_are_overwritten,
                                   a_corrupt_file_is_kept_until_its_read_error_passes, a_former_holder_completes_its_successor,
-                                  a_drain_moves_the_intact_blocks_of_a_corrupt_fragment};
+                                  a_drain_moves_the_intact_blocks_of_a_corrupt_fragment,
+                                  a_salvaged_stripe_does_not_hold_back_a_replacement,
+                                  a_salvaged_stripe_does_not_keep_a_dead_node_in_its_group,
+                                  a_repair_that_needs_a_silent_holder_holds_back_its_replacement};
 
     return cases_run("rows", tests, ARRAY_SIZE(tests));
 }

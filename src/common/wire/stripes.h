@@ -48,7 +48,8 @@ WIRE_DECLARE(fragment_req, FRAGMENT_REQ)
 #define FRAGMENT_ITEM(F, S, L) \
     S(fragment_id, id, 1, true) \
     F(bin, header, 2, false)     /* empty if the node has lost it */ \
-    F(boolean, intact, 3, false) /* It is neither a placeholder nor known to be corrupt. */
+    F(boolean, intact, 3, false) /* It is neither a placeholder nor known to be corrupt. */ \
+    F(boolean, salvaged, 4, false) /* The stripe is beyond repair, and what could be read of it is in others (PROTOCOL 23.8). */
 WIRE_DECLARE(fragment_item, FRAGMENT_ITEM)
 
 /* The last two fields are for a GET of a range that has corrupt blocks, and the others for LIST. */

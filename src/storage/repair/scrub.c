@@ -644,7 +644,7 @@ void scrub_beat(struct storage_server *s, struct store_beat_req *req)
 
     if (age > LATE_NS && age / 3 > every)
         req->notes |= STORE_SCRUB_OVERDUE;
-    if (fragment_repair_totals(s).unrepaired)
+    if (fragment_repair_totals(s).lacking)
         req->notes |= STORE_LACKS_FRAGMENTS;
     totals(c, &req->found, &req->repaired);
     req->unrepaired = c->n_failed;

@@ -383,7 +383,11 @@ static int round_run(struct span_round *r)
     return fiber_cancelled(r->f) ? -TC_E_CANCELLED : r->status;
 }
 
-static int one_round(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, bool rescue, struct span_encode_res *res)
+/* A SALVAGE returns NODATA only if it has done all the rest. */
+enum round_kind { ORDINARY, RESCUE, SALVAGE };
+
+static int one_round(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, enum round_kind kind,
+                     struct span_encode_res *res)
 {
     const size_t mark = fiber_mark(f);
     struct span_round *r = fiber_hold(f, round_free, tc_calloc(1, sizeof(*r)));
@@ -394,10 +398,12 @@ static int one_round(struct fiber *f, struct storage_server *s, const struct spa
     r->ino = req->ino;
     r->span = req->span;
     r->urgent = req->urgent;
-    r->rescue = rescue;
+    r->rescue = kind == RESCUE;
     status = round_begin(r, req->class_id);
     if (status == 0)
         status = round_run(r);
+    if (kind == SALVAGE && (r->unfinished || (r->stripes && !r->target)))
+        status = -TC_E_AGAIN;
     *res = (struct span_encode_res){.idle_in_s = r->idle_in_s};
     fiber_release(f, mark);
     return status;
@@ -406,20 +412,30 @@ static int one_round(struct fiber *f, struct storage_server *s, const struct spa
 /* Data also seems lost to a round whose listing another encoder has outdated, so that verdict takes two rounds. */
 int encode_span(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, struct span_encode_res *res)
 {
-    const int status = one_round(f, s, req, false, res);
+    const int status = one_round(f, s, req, ORDINARY, res);
 
-    return status == -TC_E_NODATA ? one_round(f, s, req, false, res) : status;
+    return status == -TC_E_NODATA ? one_round(f, s, req, ORDINARY, res) : status;
 }
 
-void rescue_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span)
+static int own_round(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span, enum round_kind kind)
 {
+    struct span_encode_req req = {.ino = ino, .span = span};
     struct span_encode_res res;
     struct ino_check_res leader;
 
     ino_check_classes(f, s, &ino, 1, &leader);
-    if (leader.classes.n && leader.states.p[0] == INO_ALIVE) {
-        const struct span_encode_req req = {.ino = ino, .span = span, .class_id = leader.classes.items[0] & ~CLASS_PROVISIONAL};
+    if (!leader.classes.n || leader.states.p[0] != INO_ALIVE)
+        return -TC_E_AGAIN;
+    req.class_id = leader.classes.items[0] & ~CLASS_PROVISIONAL;
+    return one_round(f, s, &req, kind, &res);
+}
 
-        (void)one_round(f, s, &req, true, &res);
-    }
+void rescue_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span)
+{
+    (void)own_round(f, s, ino, span, RESCUE);
+}
+
+bool salvage_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span)
+{
+    return own_round(f, s, ino, span, SALVAGE) == -TC_E_NODATA;
 }

@@ -51,6 +51,7 @@ struct span_round {
     bool rescue;    /* This node is a former replica, and may have the bytes of stubs. */
     bool unheard;   /* Some replica has not answered, and may have bytes to give up. */
     bool unlisted;  /* Some holder may have a stripe that the round has not seen. */
+    bool unfinished; /* It must be repeated for another reason than lost data. */
     uint64_t began; /* the map epoch */
     uint64_t after_s, idle_in_s;
     uint64_t last_number; /* the highest in the IDs of the span's stripes */
@@ -64,6 +65,7 @@ struct span_round {
 /* Lost data takes precedence over other reasons, because the status reports it. */
 static inline void round_repeat(struct span_round *r, int reason)
 {
+    r->unfinished = r->unfinished || (reason && reason != -TC_E_NODATA);
     r->status = r->status && reason != -TC_E_NODATA ? r->status : reason;
 }
 

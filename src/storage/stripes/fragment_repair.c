@@ -38,6 +38,7 @@ struct membership {
     uint64_t retry_at, gap_closed_at;
     struct fragment_key confirmed; /* as in struct group_pass */
     uint32_t damaged, unrepaired;  /* as in struct fragment_totals */
+    struct salvaged_stripes *salvaged; /* among the damaged, or NULL; an outage does not disprove that, so this outlasts epochs */
     uint8_t position, failures;
     bool in_c1, complete, running;
     bool uncounted; /* It may have more corrupt fragments or placeholders than `damaged`. */
@@ -106,6 +107,31 @@ void fragment_repair_note(struct storage_server *s, uint64_t group)
     s->stripes->repair->idle = false;
 }
 
+bool fragment_is_salvaged(const struct storage_server *s, const struct fragment_key *key)
+{
+    const struct membership *m = find(s->stripes->repair, key->group);
+    const uint32_t n = m && m->salvaged ? m->salvaged->n : 0;
+
+    work_count(WORK_ITEMS, n / 64);
+    for (uint32_t i = 0; i < n; i++) {
+        if (stripe_id_cmp(m->salvaged->of[i], key->stripe) == 0)
+            return true;
+    }
+    return false;
+}
+
+bool fragment_note_salvaged(struct storage_server *s, const struct fragment_key *key)
+{
+    struct membership *m = find(s->stripes->repair, key->group);
+
+    if (m && !m->salvaged)
+        m->salvaged = tc_calloc(1, sizeof(*m->salvaged));
+    if (!m || m->salvaged->n == SALVAGED_MAX)
+        return false;
+    m->salvaged->of[m->salvaged->n++] = key->stripe;
+    return true;
+}
+
 struct fragment_totals fragment_repair_totals(const struct storage_server *s)
 {
     const struct fragment_repair *r = s->stripes->repair;
@@ -116,6 +142,7 @@ struct fragment_totals fragment_repair_totals(const struct storage_server *s)
         t.groups += !r->groups[i].complete;
         t.damaged += MAX(r->groups[i].damaged, (uint32_t)r->groups[i].noted);
         t.unrepaired += r->groups[i].unrepaired;
+        t.lacking += r->groups[i].unrepaired - MIN(r->groups[i].unrepaired, r->groups[i].salvaged ? r->groups[i].salvaged->n : 0);
     }
     return t;
 }
@@ -173,11 +200,18 @@ static int save(struct fiber *f, void *repair)
 
 /* ---- following the map ---- */
 
-/* Returns what this node is to a group that has it in either set. */
-static struct membership membership_in(const struct fragment_repair *r, const struct group_iter *it)
+static void groups_free(struct fragment_repair *r)
+{
+    for (uint32_t i = 0; i < r->n; i++)
+        free(r->groups[i].salvaged);
+    free(r->groups);
+}
+
+/* Returns what this node is to a group that has it in either set. The result takes over what the old entry owns. */
+static struct membership membership_in(struct fragment_repair *r, const struct group_iter *it)
 {
     const struct map_pg *g = it->group;
-    const struct membership *old = find(r, it->id);
+    struct membership *old = find(r, it->id);
     /* Unless the layout has seen a restore or an abandonment, every member has been there from the start or has copied. */
     const bool orderly = r->s->map->classes->paused_at < it->layout->id;
     struct membership m = {.group = it->id, .epoch = g->epoch, .in_c1 = map_is_c1(g, r->s->id.store), .uncounted = true};
@@ -188,6 +222,7 @@ static struct membership membership_in(const struct fragment_repair *r, const st
         const bool in_c1 = m.in_c1;
 
         m = *old;
+        old->salvaged = NULL;
         m.in_c1 = in_c1;
         if (m.epoch != g->epoch) {
             m.complete = m.complete && in_c1 && (orderly || (g->epoch - m.epoch) % MAP_LEAP < EPOCHS_TO_RETURN);
@@ -219,7 +254,7 @@ void fragment_repair_map_changed(struct storage_server *s)
         n++;
     }
     r->unsaved = r->unsaved || n != r->n;
-    free(r->groups);
+    groups_free(r);
     r->groups = groups;
     r->n = n;
     r->idle = !n;
@@ -282,13 +317,15 @@ static int complete(struct attempt *a)
 static bool count(struct attempt *a, bool after_repair)
 {
     struct membership *m = subject(a);
+    struct salvaged_stripes *salvaged;
     uint32_t n = 0;
     int status;
 
     if (!m || !(m->uncounted || m->damaged))
         return false;
     m->uncounted = false;
-    status = group_count_damage(&a->pass, &n);
+    salvaged = fiber_alloc(a->pass.g->f, sizeof(*salvaged), NULL);
+    status = group_count_damage(&a->pass, &n, salvaged);
     m = subject(a);
     if (m && status < 0)
         m->uncounted = true;
@@ -300,6 +337,10 @@ static bool count(struct attempt *a, bool after_repair)
     a->r->totals.found += m->noted ? n - MIN(n, m->damaged) : 0; /* Otherwise they were counted before a restart. */
     m->noted = m->noted && m->uncounted;
     m->damaged = n;
+    if (m->salvaged && salvaged->n)
+        *m->salvaged = *salvaged;
+    else
+        free(TAKE(m->salvaged));
     m->unrepaired = after_repair ? n : MIN(m->unrepaired, n);
     return n > 0;
 }
@@ -446,6 +487,6 @@ void fragment_repair_close(struct storage_server *s)
     if (!r)
         return;
     durable_fini(&r->file);
-    free(r->groups);
+    groups_free(r);
     free(r);
 }

@@ -9,7 +9,8 @@
 #include "storage/server/server_space.h"
 #include "storage/stripes/fragment_repair.h"
 
-enum { STRIPE_WAITS = 1 }; /* a result that does not end the pass, unlike an error */
+/* These results do not end the pass, unlike an error. A repair finds a stripe lost only if all members have answered. */
+enum { STRIPE_WAITS = 1, STRIPE_LOST };
 
 /* ---- what a listing proves ---- */
 
@@ -36,6 +37,12 @@ static bool all_answered(const struct holder_group *g)
             return false;
     }
     return true;
+}
+
+/* Whether no silent member could help with the stripe. */
+static bool is_decided(const struct listed_stripe *st)
+{
+    return st->salvaged || all_answered(st->group);
 }
 
 static bool has_quorum(const struct group_pass *p)
@@ -129,7 +136,7 @@ static int store_placeholder(const struct group_pass *p, const struct listed_str
         return store(p, st, NULL, NULL);
     if (is_incomplete(st))
         return 0;
-    return all_answered(p->g) ? store(p, st, NULL, NULL) : STRIPE_WAITS;
+    return is_decided(st) ? store(p, st, NULL, NULL) : STRIPE_WAITS;
 }
 
 /* A new holder cannot copy a stripe without a header, so the gap stays open until this node has looked for that in its file. */
@@ -169,7 +176,7 @@ static int drop_headerless(const struct group_pass *p, const struct listed_strip
     for (uint32_t i = 0; i < g->n; i++)
         gap = gap || g->of[i].gap;
     if (!st->header.k && !(p->persistent && is_incomplete(st)))
-        return STRIPE_WAITS;
+        return all_answered(g) ? STRIPE_LOST : STRIPE_WAITS;
     if (g->moving || g->paused || gap || !all_answered(g) ||
         fragment_drop(g->f, g->s->cs, &key, (struct fragment_guard){still_headerless, g}) < 0)
         return STRIPE_WAITS;
@@ -187,10 +194,10 @@ static int do_without(const struct group_pass *p, const struct listed_stripe *st
     if (lost)
         finder_note(p->g->s, st->key.ino, st->key.span);
     if (p->kind == PASS_REPAIR)
-        return STRIPE_WAITS;
+        return lost && all_answered(p->g) ? STRIPE_LOST : STRIPE_WAITS;
     if (is_incomplete(st) || !TC_RULE(COMPLETE_COPY))
         return 0;
-    if (!lost || !all_answered(p->g))
+    if (!lost || !is_decided(st))
         return STRIPE_WAITS;
     return TC_RULE(ROW_STAYS) ? store_placeholder(p, st) : 0;
 }
@@ -253,6 +260,15 @@ static int obtain(const struct group_pass *p, const struct listed_stripe *st)
     return r;
 }
 
+/* A stripe that is beyond repair stays for as long as its file needs it. Once the rest has been rewritten, no disk matters to it. */
+static void salvage(struct group_pass *p, const struct listed_stripe *st)
+{
+    struct storage_server *s = p->g->s;
+
+    if (p->persistent && !p->cannot_salvage && !fragment_is_salvaged(s, &st->key))
+        p->cannot_salvage = !salvage_span(p->g->f, s, st->key.ino, st->key.span) || !fragment_note_salvaged(s, &st->key);
+}
+
 /* ---- the group ---- */
 
 static int pass_page(struct group_pass *p, const struct stripe_page *page, bool *waits)
@@ -267,13 +283,16 @@ static int pass_page(struct group_pass *p, const struct stripe_page *page, bool 
     for (uint32_t i = 0; i < page->n; i++)
         left += counted && is_due(p, &page->items[i]);
     p->totals->due += left;
-    for (uint32_t i = 0; i < page->n && r >= 0; i++, fiber_release(f, mark)) {
+    for (uint32_t i = 0; i < page->n && r >= 0; i++) {
         const struct listed_stripe *st = &page->items[i];
 
         if (!is_due(p, st))
             continue;
         r = p->kind == PASS_GAP ? fill_gap(p, st) : obtain(p, st);
-        *waits = *waits || r == STRIPE_WAITS;
+        fiber_release(f, mark);
+        if (r == STRIPE_LOST)
+            salvage(p, st);
+        *waits = *waits || r > 0;
         if (r >= 0 && p->kind == PASS_COPY && !is_confirmed(p, st))
             p->confirmed = fragment_key_after(st->key);
         left -= counted;
@@ -302,21 +321,27 @@ int group_pass_run(struct group_pass *p)
     return r == 0 && waits ? -TC_E_AGAIN : r;
 }
 
-int group_count_damage(const struct group_pass *p, uint32_t *ret_n)
+int group_count_damage(const struct group_pass *p, uint32_t *ret_n, struct salvaged_stripes *out)
 {
     struct fiber *f = p->g->f;
     const size_t mark = fiber_mark(f);
     struct fragment_key from = {.group = p->g->id};
     uint32_t n = 0;
 
+    out->n = 0;
     for (struct fragment_page page = {.more = fragments_present(p->g->s->cs)}; page.more; fiber_release(f, mark)) {
         const int r = fragment_list(f, p->g->s->cs, &from, FRAGMENTS_OF_GROUP, &page);
 
         if (r < 0)
             return r;
         for (uint32_t i = 0; i < page.n; i++) {
-            n += !page.rows[i].intact && page.rows[i].key.position == p->position;
-            from = fragment_key_after(page.rows[i].key);
+            const struct fragment_key *key = &page.rows[i].key;
+            const bool damaged = !page.rows[i].intact && key->position == p->position;
+
+            n += damaged;
+            if (damaged && out->n < SALVAGED_MAX && fragment_is_salvaged(p->g->s, key))
+                out->of[out->n++] = key->stripe;
+            from = fragment_key_after(*key);
         }
     }
     *ret_n = n;

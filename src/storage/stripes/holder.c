@@ -103,7 +103,8 @@ static int list(struct fiber *f, const struct asked *a, const struct fragment_ke
         const struct fragment_row *row = &page.rows[i];
 
         res->items.items[i] = (struct fragment_item){.id = fragment_id_of(&row->key), .has_id = true, .intact = row->intact,
-                                                     .header = {row->header.data, (uint32_t)row->header.len}};
+                                                     .header = {row->header.data, (uint32_t)row->header.len},
+                                                     .salvaged = !row->intact && fragment_is_salvaged(a->s, &row->key)};
     }
     return 0;
 }

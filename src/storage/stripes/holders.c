@@ -185,6 +185,7 @@ static void take_row(struct listed_stripe *st, uint32_t member, const struct fra
 
     st->rows[member] |= (uint8_t)(1U << it->id.position);
     st->intact[member] |= (uint8_t)((unsigned)it->intact << it->id.position);
+    st->salvaged = st->salvaged || it->salvaged;
     if (st->header.k || stripe_header_decode(slice_of(it->header.p, it->header.n), &h) < 0)
         return;
     work_count(WORK_ITEMS, it->header.n / 64);

@@ -49,6 +49,7 @@ struct listed_stripe {
     struct stripe_header header; /* k is 0 if no member has a valid one. */
     uint8_t rows[HOLDERS_MAX];   /* For each member, bit p says that it has a row for position p ... */
     uint8_t intact[HOLDERS_MAX]; /* ... and that it takes this fragment for intact. */
+    bool salvaged;               /* Some member says so. */
 };
 
 struct stripe_page {

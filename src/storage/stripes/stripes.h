@@ -2,6 +2,7 @@
 /* What the rest of a storage node sees of stripes (PROTOCOL 23.7). In a cluster without classes, nothing here has any work. */
 #pragma once
 
+#include "storage/chunks/chunk_fragments.h"
 #include "storage/server/server_int.h"
 #include "storage/stripes/shifts.h"
 
@@ -35,6 +36,8 @@ void handle_seal(struct request *q);
 TC_MUST_CHECK int encode_span(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, struct span_encode_res *res);
 /* Runs a round in which this node's former replicas supply the bytes of lost stripes. The caller finds out whether that has helped. */
 void rescue_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span);
+/* Runs a round, and returns whether the span has lost data, but all that can still be read of it is in stripes that are not broken. */
+bool salvage_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span);
 
 /* finder.c, finder_rounds.c */
 void finder_open(struct storage_server *s);
@@ -50,6 +53,8 @@ void finder_note(struct storage_server *s, uint64_t ino, uint32_t span);
 /* fragment_repair.c */
 /* Whether this node is in C1 of @group, but may lack rows that it should have (PROTOCOL 23.8). */
 bool holder_has_gap(const struct storage_server *s, uint64_t group);
+/* Whether this node has found the stripe of its corrupt fragment beyond repair, and salvage_span() has held for it. */
+bool fragment_is_salvaged(const struct storage_server *s, const struct fragment_key *key);
 /* This node has a corrupt fragment or a placeholder in @group. */
 void fragment_repair_note(struct storage_server *s, uint64_t group);
 

@@ -16,6 +16,7 @@ from six_disks import SixDisks
 suite.declare()
 
 MIB = 1 << 20
+BLOCK = 4096
 
 
 def ask(c, status, *args):
@@ -56,6 +57,18 @@ def corrupt(c, path, nodes):
         if file.key.inode == path.stat().st_ino:
             with open(file.path, 'r+b') as f:
                 f.write(b'corrupt!')
+
+
+def unreadable_blocks(path):
+    offsets = []
+    with open(path, 'rb', buffering=0) as f:
+        for at in range(0, path.stat().st_size, BLOCK):
+            try:
+                os.pread(f.fileno(), BLOCK, at)
+            except OSError as e:
+                assert e.errno == errno.EIO, e
+                offsets.append(at)
+    return offsets
 
 
 @suite.step
@@ -104,24 +117,28 @@ def machine_down(c, top):
 def lost_stripe(c, top):
     file = await_stubs(c, create(top / 'lost', MIB))
     c.must('snapshot', 'create', str(top), 'before')
-    corrupt(c, file, [1, 2, 3])
-    assert ask(c, 1, 'verify', file)['lost'] == 256
-    problem(c, 'stripes_unreadable', '`tercet damaged`')
-    says(c, 'Some data is unavailable', 'status')
-    says(c, 'tercet_stripes_unreadable 1', 'metrics')
-    problem(c, 'node_lacks_fragments')
-    says(c, 'has corrupt or missing fragments', 'ok-to-stop', 'storage.4')
-    wait_until('node 1 is not ready', lambda: 'missing fragments' in c.tercet('ready', 'storage', '1', check=False).stdout)
-    lost = {f['path']: f['lost_bytes'] for f in ask(c, 1, 'damaged')['files']}
-    assert lost == {'/d/lost': MIB, '/d/.snapshots/before/lost': MIB}, lost
-    fails_with(errno.EIO, (top / '.snapshots/before/lost').read_bytes)
-
+    corrupt(c, file, [1, 2])
     c.storage(6).kill()
     c.new_disk(6)
     c.storage(6).start()
+    ask(c, 1, 'verify', file)
+    problem(c, 'node_lacks_fragments')
+    says(c, 'has corrupt or missing fragments', 'ok-to-stop', 'storage.4')
+    wait_until('node 1 is not ready', lambda: 'missing fragments' in c.tercet('ready', 'storage', '1', check=False).stdout)
     problem(c, 'node_empty', 'run `tercet node replace 6`, and then `tercet damaged`')
     c.must('node', 'replace', '6', '--no-wait')
     c.set_kinds([6])
+
+    problem(c, 'stripes_unreadable', '`tercet damaged`')
+    says(c, 'Some data is unavailable', 'status')
+    says(c, 'tercet_stripes_unreadable 1', 'metrics')
+    wait_until('the rest is protected again', lambda: 'node_lacks_fragments' not in [p['code'] for p in c.problems()], 120)
+    unreadable = unreadable_blocks(top / '.snapshots/before/lost')
+    assert 1 <= len(unreadable) <= 3, unreadable  # Only the first row is lost, and one to three of its lost blocks are data.
+    assert ask(c, 1, 'verify', file)['lost'] == len(unreadable)
+    lost = {f['path']: [(r['offset'], r['length']) for r in f['ranges'] if r['lost']] for f in ask(c, 1, 'damaged')['files']}
+    assert lost == dict.fromkeys(['/d/lost', '/d/.snapshots/before/lost'], [(at, BLOCK) for at in unreadable]), (lost, unreadable)
+    fails_with(errno.EIO, (top / '.snapshots/before/lost').read_bytes)
 
     create(file, MIB)
     lost = [f['path'] for f in ask(c, 1, 'damaged')['files']]
