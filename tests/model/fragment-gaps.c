@@ -7,13 +7,17 @@
  * a row of a complete stripe is lost together with its file, or up to two members are abandoned and empty nodes take their positions.
  * A lost row takes its copy of the header with it, until the fragment is readable again or another node supplies the header.
  *
- * Checked: no new holder skips a complete stripe that the members could supply, and nobody deletes a fragment of one as garbage.
+ * A complete stripe is needed by stubs, which may appear until its encoder has given up, and be overwritten or striped again at any time.
+ *
+ * Checked: no new holder skips a needed stripe that the members could supply, and nobody deletes a fragment of one as garbage.
  */
 #include "model/steps.h"
 
 enum { K = 2, WIDTH = 3, ALL = 7 };
-enum { GOAL_SKIPPED, GOAL_RECORDED, GOAL_COLLECTED, GOAL_REPAIRED, GOAL_TORN_DELETED, GOAL_UNUSED_DELETED, GOALS };
-enum { ROW_STAYS, ROW_STAYS_LOST, GAP, GAP_TRACE, GAP_QUORUM, GAP_UNFILLED, RESUME_ALL, NO_HEADER, NO_HEADER_ROW, NO_HEADER_LATE };
+enum { GOAL_SKIPPED, GOAL_RECORDED, GOAL_COLLECTED, GOAL_REPAIRED, GOAL_TORN_DELETED, GOAL_UNUSED_DELETED, GOAL_UNNEEDED_DELETED, GOALS };
+enum {
+    ROW_STAYS, ROW_STAYS_LOST, GAP, GAP_TRACE, GAP_QUORUM, GAP_UNFILLED, RESUME_ALL, NO_HEADER, NO_HEADER_ROW, NO_HEADER_LATE, NO_STUB
+};
 
 static const struct model_rule rules[] = {
     [ROW_STAYS] = {"row-stays", "a corrupt fragment keeps its row"},
@@ -26,6 +30,7 @@ static const struct model_rule rules[] = {
     [NO_HEADER] = {"no-header", "a stripe without a header is incomplete only if k members have neither a row nor a gap"},
     [NO_HEADER_ROW] = {"no-header-row", "a stripe without a header gets a placeholder at any position"},
     [NO_HEADER_LATE] = {"no-header-late", "a row without a header is deleted only after its encoder has given up"},
+    [NO_STUB] = {"no-stub", "a complete stripe without a header is deleted only if no stub needs it and no SEAL is under way"},
 };
 
 static const uint8_t shapes[] = {0x7, 0x3};
@@ -36,7 +41,13 @@ struct state {
     uint8_t former; /* A former holder still has the fragment. */
     uint8_t owed;   /* It had that when the pause began, and has not handed it over. */
     uint8_t complete, wiped, paused;
+    uint8_t sealing, stubs; /* A SEAL is under way, and a stub is in no other stripe. */
 };
+
+static bool needed(const struct state *s)
+{
+    return s->sealing || s->stubs;
+}
 
 static void store(struct state *s, unsigned p)
 {
@@ -105,7 +116,7 @@ static void transition(const struct state *s, unsigned p, unsigned listed, unsig
         store(&n, p);
         model_emit(x, &n, "a new holder rebuilds fragment %u", p);
     } else if (incomplete(s, listed, off)) {
-        if (s->complete && has(s->used, p) && obtainable(s, p, ALL))
+        if (needed(s) && has(s->used, p) && obtainable(s, p, ALL))
             model_violation(x, "the new holder of position %u lists members %#x and skips a complete stripe", p, listed);
         if (s->rows & listed && listed != ALL)
             model_goal(x, GOAL_SKIPPED);
@@ -129,7 +140,7 @@ static void repair(const struct state *s, unsigned p, unsigned off, struct explo
     if (has(s->readable, p))
         STEP(n.former &= ~bit(p), "a former holder deletes fragment %u, which its successor has read", p);
     if (!s->rows && witnesses(s, ALL, off) == ALL) {
-        if (s->complete)
+        if (needed(s))
             model_violation(x, "a former holder deletes fragment %u of a complete stripe that no member knows", p);
         model_goal(x, GOAL_COLLECTED);
         STEP(n.former &= ~bit(p), "a former holder deletes fragment %u, whose stripe no member knows", p);
@@ -142,11 +153,13 @@ static void without_header(const struct state *s, unsigned p, unsigned off, stru
         return;
     if (has(s->used, p) && (s->headers || s->former))
         STEP(n.headers |= bit(p), "member %u gets the header from another node", p);
-    if (s->paused || witnesses(s, ALL, off) != ALL || (s->headers ? has(s->used, p) : !incomplete(s, ALL, off)))
+    if (s->paused || witnesses(s, ALL, off) != ALL)
         return;
-    if (s->complete && has(s->files, p))
+    if (s->headers ? has(s->used, p) : !incomplete(s, ALL, off) && (s->stubs || (s->sealing && ON(NO_STUB))))
+        return;
+    if (needed(s) && has(s->files, p))
         model_violation(x, "member %u deletes its fragment of a complete stripe without a header", p);
-    model_goal(x, s->headers ? GOAL_UNUSED_DELETED : GOAL_TORN_DELETED);
+    model_goal(x, s->headers ? GOAL_UNUSED_DELETED : incomplete(s, ALL, off) ? GOAL_TORN_DELETED : GOAL_UNNEEDED_DELETED);
     STEP((erase(&n, bit(p)), n.acks &= ON(NO_HEADER_LATE) ? ~bit(p) : ALL), "member %u deletes its row, which has no header", p);
 }
 
@@ -188,7 +201,11 @@ static void expand(const void *state, unsigned off, struct explorer *x)
         listings(s, p, off, x);
     }
     if (s->acks == s->used)
-        STEP((n.complete = true, n.acks = 0), "the stripe is complete");
+        STEP((n.complete = n.sealing = true, n.acks = 0), "the stripe is complete");
+    if (s->sealing)
+        STEP((n.sealing = false, n.stubs = true), "the SEAL arrives");
+    if (s->stubs)
+        STEP(n.stubs = false, "the stubs are overwritten or striped again");
     for (unsigned lost = 1; lost < ALL && !s->wiped; lost++)
         STEP((erase(&n, lost), n.gaps |= ON(GAP_UNFILLED) ? lost : 0, n.wiped = n.paused = true, n.acks = 0, n.owed = s->former),
              "members %#x are abandoned", lost);

@@ -631,6 +631,60 @@ START_TEST(a_stripe_without_a_header_stays_as_long_as_its_file)
 }
 END_TEST
 
+START_TEST(a_stripe_without_a_header_goes_when_no_stub_needs_it)
+{
+    struct seen_fragment f[2];
+    struct trap *reads;
+
+    start(1, 1, 1);
+    lose_headers(f);
+    (void)class_code(CLASS_EDIT, "archive", 1, 2);
+    finders_enable(true);
+    file_write(ino, 0, BLOCKS - 1);
+    snapshot_take("with-one-stub");
+    file_write(ino, 0, BLOCKS);
+    run_ms(3 * LONG_MS);
+    ck_assert(group_now(group) && unrepaired(holders[0]) == 1 && unrepaired(holders[1]) == 1);
+    reads = trap_set((struct trap){.type = MSG_READ, .to = 3, .drop = true});
+    snapshot_delete("with-one-stub");
+    run_ms(3 * LONG_MS);
+    ck_assert(group_now(group) && unrepaired(holders[0]) == 1 && unrepaired(holders[1]) == 1);
+    trap_stop(reads);
+    AWAIT(!group_now(group));
+    await_tidy();
+    assert_decodes(ino);
+}
+END_TEST
+
+static void read_first_block(struct actor *a)
+{
+    struct tc_file *f;
+
+    OK(a_open(a, ino, TC_OPEN_READ, &f));
+    *(int *)a->arg = a_read(a, f, 0, BLOCK_SIZE);
+    a_release(a, f, a->cl->kills);
+}
+
+/* The next repair is many seconds away. */
+START_TEST(a_header_counts_as_soon_as_its_read_error_has_passed)
+{
+    struct seen_fragment f[2];
+    struct trap *repairs;
+    int status = 0;
+
+    start(1, 1, 0);
+    lose_headers(f);
+    run_ms(LONG_MS);
+    repairs = trap_set((struct trap){.type = MSG_FRAGMENT_LIST, .from = holders[0], .pass = true});
+    AWAIT(repairs->caught);
+    as_client(read_first_block, &status);
+    ck_assert_int_lt(status, 0);
+    flip_trailer(f[0]);
+    as_client(read_first_block, &status);
+    OK(status);
+}
+END_TEST
+
 static bool is_drained(uint32_t node, uint64_t kept)
 {
     struct store_beat_req beat = {0};
@@ -734,6 +788,8 @@ int main(void)
                                   an_incomplete_stripe_without_a_header_is_deleted_once_all_have_answered, the_scrub_repairs_a_trailer,
                                   a_stripe_without_a_header_stays_as_long_as_its_file, a_header_returns_after_all_holders_have_changed,
                                   a_placeholder_goes_if_the_header_does_not_use_its_position,
+                                  a_stripe_without_a_header_goes_when_no_stub_needs_it,
+                                  a_header_counts_as_soon_as_its_read_error_has_passed,
                                   a_former_holder_keeps_the_last_copy_without_its_header, a_header_is_recovered_before_the_gap_closes,
                                   a_former_holder_recovers_the_header_of_the_last_copy, a_readmitted_holder_continues_without_a_gap};
 

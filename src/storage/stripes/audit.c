@@ -306,6 +306,69 @@ static int chunk_stripes(struct fiber *f, struct storage_server *s, struct chunk
     return r;
 }
 
+/* ---- all stubs of a span ---- */
+
+/* A version could be on its way between replicas that differ in the live file, and be missed on both. */
+static bool is_conclusive(const struct replica_answer *a, uint32_t below)
+{
+    const struct chunk_block *first = a->all->of->look.blocks;
+    bool conclusive = a->status == 0 && !a->all->group.n_next;
+
+    work_count(WORK_ITEMS, BLOCKS_PER_CHUNK / 16);
+    for (const struct chunk_block *b = a->look.blocks; conclusive && b < a->look.blocks + BLOCKS_PER_CHUNK; b++, first++)
+        conclusive = b->kind != RUN_UNKNOWN && (below || (b->vepoch == first->vepoch && b->vseq == first->vseq));
+    return conclusive;
+}
+
+/* Takes the stubs of @a into @q, and returns whether any of them is not among the previous ones. */
+static bool take_stubs(struct inquiry *q, const struct replica_answer *a)
+{
+    bool differs = false;
+
+    for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
+        differs = differs || (a->look.blocks[b].stub && !blocks_share_run(&a->look.blocks[b], &q->blocks[b]));
+        q->blocks[b] = a->look.blocks[b];
+    }
+    return differs;
+}
+
+static bool chunk_stubs_are_confirmed(struct inquiry *q)
+{
+    const size_t mark = fiber_mark(q->f);
+    uint32_t below = 0;
+
+    do {
+        const struct replica_answers *all;
+        uint32_t older = 0;
+
+        if (look_at_replicas(q->f, q->s, q->req.ino, q->req.index, below, &all) < 0)
+            return false;
+        for (const struct replica_answer *a = all->of; a < all->of + all->n; a++) {
+            if (!is_conclusive(a, below))
+                return false;
+            if (take_stubs(q, a) && (inquire(q) < 0 || q->unreadable || memchr(q->health, STRIPE_IS_DEGRADED, sizeof q->health)))
+                return false;
+            older = MAX(older, a->look.older);
+        }
+        below = !below || older < below ? older : 0;
+        fiber_release(q->f, mark);
+    } while (below);
+    return true;
+}
+
+bool span_stubs_are_confirmed(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span)
+{
+    const size_t mark = fiber_mark(f);
+    bool confirmed = true;
+
+    for (uint32_t n = 0; confirmed && n < SPAN_CHUNKS; n++, fiber_release(f, mark)) {
+        const struct chunk_stripes_req req = {.ino = ino, .index = span * SPAN_CHUNKS + n, .verify = true};
+
+        confirmed = chunk_stubs_are_confirmed(inquiry_new(f, s, req));
+    }
+    return confirmed;
+}
+
 /* ---- this node's stubs ---- */
 
 struct audit {

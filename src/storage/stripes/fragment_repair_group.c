@@ -164,8 +164,8 @@ static int still_headerless(void *group, const struct fragment_row *row)
 }
 
 /*
- * Deletes a row without a header, if the stripe is incomplete or has turned out not to use this position. No encoder would, and the row
- * would keep a closed layout forever. That a header is unreadable proves nothing, because the error may pass.
+ * Deletes a row without a header, if the stripe is incomplete, has turned out not to use this position, or no stub can need it. No encoder
+ * would, and the row would keep a closed layout forever. That a header is unreadable proves nothing, because the error may pass.
  */
 static int drop_headerless(const struct group_pass *p, const struct listed_stripe *st)
 {
@@ -175,12 +175,13 @@ static int drop_headerless(const struct group_pass *p, const struct listed_strip
 
     for (uint32_t i = 0; i < g->n; i++)
         gap = gap || g->of[i].gap;
-    if (!st->header.k && !(p->persistent && is_incomplete(st)))
-        return all_answered(g) ? STRIPE_LOST : STRIPE_WAITS;
-    if (g->moving || g->paused || gap || !all_answered(g) ||
-        fragment_drop(g->f, g->s->cs, &key, (struct fragment_guard){still_headerless, g}) < 0)
+    if (g->moving || g->paused || gap || !all_answered(g))
         return STRIPE_WAITS;
-    LOG_WARN("storage", "deleted a fragment without a header that no complete stripe needs", "ino=%llu span=%u",
+    if (!st->header.k && !(p->persistent && (is_incomplete(st) || span_stubs_are_confirmed(g->f, g->s, key.ino, key.span))))
+        return STRIPE_LOST;
+    if (fragment_drop(g->f, g->s->cs, &key, (struct fragment_guard){still_headerless, g}) < 0)
+        return STRIPE_WAITS;
+    LOG_WARN("storage", "deleted a fragment without a header that no file needs", "ino=%llu span=%u",
              (unsigned long long)key.ino, key.span);
     finder_note(g->s, key.ino, key.span);
     return 0;

@@ -88,11 +88,31 @@ static int may_drop(void *arg, const struct fragment_row *row TC_UNUSED)
     return holder_paused(a->s, a->req->began) ? -TC_E_FENCED : check_epoch(a);
 }
 
+/* Readers, encoders and audits take a stripe without a header for lost, so a read error must not count after it has passed. */
+static int list_with_headers(struct fiber *f, struct storage_server *s, const struct fragment_key *from, struct fragment_page *ret)
+{
+    int r = fragment_list(f, s->cs, from, FRAGMENTS_OF_SPAN, ret);
+    const size_t mark = fiber_mark(f);
+    bool tried = false;
+
+    for (uint32_t i = 0; r == 0 && i < ret->n; i++, fiber_release(f, mark)) {
+        struct buf *data;
+
+        if (ret->rows[i].header.len)
+            continue;
+        tried = true;
+        if (fragment_read(f, s->cs, &ret->rows[i].key, &data) == -TC_E_CANCELLED)
+            return -TC_E_CANCELLED;
+    }
+    return tried ? fragment_list(f, s->cs, from, FRAGMENTS_OF_SPAN, ret) : r;
+}
+
 static int list(struct fiber *f, const struct asked *a, const struct fragment_key *from, struct fragment_res *res)
 {
     const bool had_gap = holder_has_gap(a->s, from->group); /* It may close after the rows have been read. */
     struct fragment_page page;
-    const int r = fragment_list(f, a->s->cs, from, a->req->flags & FRAGMENT_ONE_SPAN ? FRAGMENTS_OF_SPAN : FRAGMENTS_OF_GROUP, &page);
+    const int r = a->req->flags & FRAGMENT_ONE_SPAN ? list_with_headers(f, a->s, from, &page) :
+                                                      fragment_list(f, a->s->cs, from, FRAGMENTS_OF_GROUP, &page);
 
     if (r < 0)
         return r;

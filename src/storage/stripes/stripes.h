@@ -71,6 +71,8 @@ uint64_t former_holder_handed_over(const struct storage_server *s);
 
 /* audit.c */
 void handle_stripe_audit(struct request *q);
+/* Whether every stub of the span, on every replica, is in a stripe whose holders have all just read their fragments. */
+bool span_stubs_are_confirmed(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span);
 
 /* fragment_trim.c */
 /* Deletes the fragments of the inodes whose final trims are among @items, which the leader sent under the map epoch @sent. */
