@@ -458,6 +458,29 @@ START_TEST(all_replicas_abandoned)
 }
 END_TEST
 
+/* The fragment stays on the drained disk until the pause ends. */
+START_TEST(drain_in_a_pause)
+{
+    struct trap *confirmations;
+
+    start(2, 1);
+    abandon((const uint32_t[]){1, 2}, 2);
+    store_boot(node_at(1));
+    store_boot(node_at(2));
+    run_ms(RETRIES_MS);
+    confirmations = trap_set((struct trap){.type = MSG_FRAGMENT_GET, .from = first, .drop = true});
+    move(0);
+    run_ms(RETRIES_MS);
+    ck_assert(!is_drained(first));
+    trap_stop(confirmations);
+    AWAIT(is_drained(first));
+    run_ms(RETRIES_MS);
+    ck_assert(is_drained(first) && only_fragment(ino, first).intact && only_stripe(ino).complete);
+    OK(resume());
+    AWAIT(!fragments_seen(0, first, NULL) && is_drained(first));
+}
+END_TEST
+
 /* The stripe that justified the DROP is lost. The other one is on SSDs, in a group whose epoch does not change. */
 START_TEST(drop_from_before_the_pause)
 {
@@ -574,7 +597,7 @@ int main(void)
                                   trim_while_down_and_full, trim_in_every_layout, all_replicas_abandoned, drop_from_before_the_pause,
                                   last_copy_on_a_former_holder, last_copy_in_a_closed_layout, old_backup, silent_successor,
                                   grown_after_a_snapshot, grown_after_a_clone, last_resort, crowded_group, drain_from_a_crowded_group,
-                                  new_code_for_a_crowded_group, full_disk_beside_a_crowded_group};
+                                  new_code_for_a_crowded_group, full_disk_beside_a_crowded_group, drain_in_a_pause};
 
     return cases_run("former-holders", tests, ARRAY_SIZE(tests));
 }

@@ -40,13 +40,14 @@ static void judge_stored(struct recovery *r)
                 continue;
             last_resorts = former_holder_last_resorts(r->s, h->stored.items[at]);
             h->n_last_resorts += last_resorts;
-            h->n_former += !last_resorts;
+            h->n_former += !last_resorts && !former_holder_is_spare(r->s, h->stored.items[at]);
+            h->emptying = true;
             former_holder_note(r->s, h->stored.items[at]);
         }
         if (l->closed && ((counted && !any) || !TC_RULE(ALL_EMPTY)))
             h->empty[h->n_empty++] = l->id;
         h->uncounted = h->uncounted || !counted;
-        h->emptying = h->emptying || h->n_former || h->n_last_resorts || (l->closed && any);
+        h->emptying = h->emptying || (l->closed && any);
     }
     h->vacated = (h->vacated || (layout_count(m->classes) && !h->uncounted)) && !h->n_member && !h->stored.n;
 }

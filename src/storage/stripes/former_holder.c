@@ -28,6 +28,7 @@ struct tracked {
     bool unsearched; /* This member may have had another position before it started. */
     bool owed;       /* In this pause, the members have yet to get what they lack. */
     bool spreading;  /* The successors have all its former fragments, which it keeps only for the sake of the promise. */
+    bool spare;      /* Only the pause keeps its former fragments, apart from the last resorts. */
 };
 
 struct former_holder {
@@ -48,6 +49,7 @@ struct visit {
     uint32_t absent; /* a bit for each position whose member has not answered */
     bool found, unfinished;
     bool spreading, was_spreading;
+    bool needed; /* Some fragment would have to stay even without the pause. */
 };
 
 struct retirement {
@@ -246,6 +248,17 @@ static int may_retire(void *arg, const struct fragment_row *row TC_UNUSED)
     return holder_paused(g->s, g->began) ? -TC_E_FENCED : 0;
 }
 
+/* Finds out whether a fragment that has been handed over could be deleted, because a drain need not wait for the pause then. */
+static int judge_in_pause(struct visit *v, struct holder_group *g, const struct fragment_row *row)
+{
+    int r = 1;
+
+    if (!g->moving && map_store_there(g->s->map, g->of[row->key.position].store) && !promise_needs_former(g, row->key.position, 0))
+        r = ask_successor(g, row);
+    v->needed = v->needed || r == 1;
+    return r == 1 ? 0 : r;
+}
+
 static int retire_fragment(struct fiber *f, void *arg)
 {
     const struct retirement *x = arg;
@@ -259,6 +272,8 @@ static int retire_fragment(struct fiber *f, void *arg)
         r = hand_over(g, x->row);
     else
         r = promise_needs_former(g, x->row->key.position, v->absent) ? keep_unless_garbage(g, x->row) : ask_successor(g, x->row);
+    if (r == 0 && v->pause)
+        r = holder_group_current(g) ? judge_in_pause(v, g, x->row) : -TC_E_STALE_EPOCH;
     if (r == 0 && !v->pause)
         r = fragment_drop(f, v->s->cs, &x->row->key, (struct fragment_guard){may_retire, g});
     v->unfinished = v->unfinished || r == 1;
@@ -322,7 +337,7 @@ static void visit_group(struct fiber *f, struct former_holder *h, struct tracked
 {
     struct visit v = {.s = h->s, .pause = h->pause, .was_spreading = t->spreading};
     const struct tracked was = *t;
-    bool failed;
+    bool failed, settled;
 
     t->due = t->unsearched = t->owed = false;
     failed = visit_rows(f, &v, was.id, !was.due && !was.owed) < 0 || v.unfinished;
@@ -331,8 +346,10 @@ static void visit_group(struct fiber *f, struct former_holder *h, struct tracked
         return;
     t->spreading = v.spreading && !v.unfinished && (!failed || was.spreading) && t->epoch == was.epoch;
     failed = failed || v.spreading;
-    t->last_resorts = failed || t->epoch != was.epoch || h->pause ? 0 : v.last_resorts;
-    failed = failed || v.last_resorts;
+    settled = !failed && !v.needed && t->epoch == was.epoch && h->pause == v.pause;
+    t->last_resorts = settled ? v.last_resorts : 0;
+    t->spare = settled && v.pause && v.found;
+    failed = failed || (v.last_resorts && !v.pause);
     t->due = t->due || failed || (v.pause && v.found);
     t->owed = t->owed || (h->pause && t->due && (failed || t->epoch != was.epoch || h->pause != v.pause));
     if (t->epoch == was.epoch && h->pause == v.pause) {
@@ -414,6 +431,13 @@ uint32_t former_holder_last_resorts(const struct storage_server *s, uint64_t gro
     return t ? t->last_resorts : 0;
 }
 
+bool former_holder_is_spare(const struct storage_server *s, uint64_t group)
+{
+    const struct tracked *t = s->stripes && s->stripes->former ? tracked_of(s->stripes->former, group) : NULL;
+
+    return t && t->spare;
+}
+
 /* Returns the state of a group under a new map, which has the pause @pause. @old is NULL if the previous map lacked the group. */
 static struct tracked track(const struct former_holder *h, const struct tracked *old, const struct group_iter *it, uint64_t pause)
 {
@@ -431,6 +455,7 @@ static struct tracked track(const struct former_holder *h, const struct tracked 
         t.owed = pause && (t.owed || t.due || t.unsearched || (stored && position != NO_POSITION && !map_is_c1(it->group, h->s->id.store)));
         t.retry_at = t.last_resorts = t.failures = 0;
         t.spreading = false;
+        t.spare = false;
     }
     t.epoch = it->group->epoch;
     t.position = position;

@@ -66,6 +66,8 @@ void former_holder_map_changed(struct storage_server *s);
 void former_holder_note(struct storage_server *s, uint64_t group);
 /* Returns how many such fragments it has if all of them are unreadable, so that a drain need not wait for them. Otherwise it returns 0. */
 uint32_t former_holder_last_resorts(const struct storage_server *s, uint64_t group);
+/* Whether it keeps them only because of a pause, or as last resorts. A drain need not wait for those either. */
+bool former_holder_is_spare(const struct storage_server *s, uint64_t group);
 /* Returns the epoch of the last pause in which it has handed over all such fragments, or 0. */
 uint64_t former_holder_handed_over(const struct storage_server *s);
 
