@@ -15,12 +15,23 @@ STATUS_DEFINE(damage_report, DAMAGE_REPORT)
 /* If not all chunks can be listed anyway, a file is not examined further after this much loss, because each chunk takes a request. */
 #define LOST_BYTES_ENOUGH (UINT64_C(1) << 30)
 
+#define UNKNOWN_VERSIONS_MAX (4 * DAMAGED_CHUNKS_MAX) /* Beyond this, all stripes that the nodes have named are listed. */
+
+/* A version in a stripe that no replica knows. */
+struct unknown_version {
+    struct chunk_id stripe;
+    uint64_t epoch, offset; /* The epoch is 0 if the node has not said which. */
+    bool named, shown;      /* Some file uses its inode, and some file would show it. */
+};
+
 struct damage_search {
     struct damaged *d;
     struct storage_query *query;
     struct status_pool *pool;
     uint32_t n_chunks;        /* in d->chunks */
     bool too_many; /* The nodes have listed more than DAMAGED_CHUNKS_MAX. */
+    struct unknown_version *unknown;
+    uint32_t n_unknown;
     struct damaged_file file; /* the one that is being compared */
     void (*compare)(struct replica_walk *c, const struct chunk_replicas *k); /* that of verify.c */
 };
@@ -309,11 +320,20 @@ static void scan_failed(void *search, uint32_t node, int status TC_UNUSED)
     note_unanswered(search, node);
 }
 
+static void add_unknown(void *search, struct chunk_id stripe, uint64_t epoch, uint64_t offset)
+{
+    struct damage_search *s = search;
+
+    if (s->n_unknown < UNKNOWN_VERSIONS_MAX)
+        s->unknown[s->n_unknown++] = (struct unknown_version){.stripe = stripe, .epoch = epoch, .offset = offset};
+}
+
 static void scan_stripes(struct damage_search *s, enum audit_kind kind)
 {
     const struct storage_query *q = s->query;
 
     stripe_scan_run(q->f, &(struct stripe_scan){.map = q->map, .tag = q->tag, .found = add_chunk, .failed = scan_failed, .arg = s,
+                                                .unknown = kind == AUDIT_STRIPES ? add_unknown : NULL,
                                                 .req = {.kind = kind, .down = storage_query_down(q), .barrier = q->map->epoch}});
 }
 
@@ -331,10 +351,49 @@ static bool stripes_are_suspect(const struct meta_status *leader)
     return suspect;
 }
 
+/* Whether the file would show any of the unknown versions. They may have been truncated, or be newer than a snapshot or clone. */
+static bool shows_unknown(struct damage_search *s, const struct attr *attr)
+{
+    struct data_file file = layers_of(attr);
+    bool shows = s->n_unknown == UNKNOWN_VERSIONS_MAX;
+
+    if (attr->flags & ATTR_HELD || attr->data_state == DATA_UNSIZED) /* as in cover_listed() */
+        file.layers[0].size = UINT64_MAX;
+    for (const struct data_layer *layer = file.layers; layer < file.layers + file.n_layers; layer++) {
+        struct unknown_version *v = s->unknown + LOWER_BOUND(i, s->n_unknown, s->unknown[i].stripe.ino < layer->ino);
+
+        for (; v < s->unknown + s->n_unknown && v->stripe.ino == layer->ino; v++) {
+            v->named = true;
+            if (!v->epoch || (data_layer_shows(layer, v->offset, v->epoch) && (!layer->below || epoch_gen(v->epoch) < layer->below)))
+                shows = v->shown = true;
+        }
+    }
+    return shows;
+}
+
+/* A stripe counts unless the files that use its inode have all been seen, and none shows its unknown versions. */
+static uint32_t count_unknown_stripes(const struct damage_search *s)
+{
+    const struct unknown_version *counted = NULL;
+    uint32_t n = 0;
+
+    if (s->n_unknown == UNKNOWN_VERSIONS_MAX || s->d->report.truncated)
+        return s->n_chunks;
+    for (const struct unknown_version *v = s->unknown; v < s->unknown + s->n_unknown; v++) {
+        if ((v->shown || !v->named) && (!counted || chunk_id_cmp(&counted->stripe, &v->stripe) != 0)) {
+            counted = v;
+            n++;
+        }
+    }
+    return n;
+}
+
 static bool name_unknown(struct damage_search *s, const struct named_file *named)
 {
     struct damage_report *report = &s->d->report;
 
+    if (!shows_unknown(s, &named->attr))
+        return true;
     *STATUS_APPEND(s->pool, report->unknown_files) = status_format(s->pool, "%.*s", (int)named->path.n, named->path.p);
     report->truncated = report->truncated || report->unknown_files.n == DAMAGED_FILES_MAX;
     return report->unknown_files.n < DAMAGED_FILES_MAX;
@@ -345,10 +404,13 @@ static int find_unknown_stripes(struct damage_search *s, const char *leader)
 {
     int r;
 
+    s->unknown = tc_calloc((size_t)UNKNOWN_VERSIONS_MAX, sizeof(*s->unknown));
     scan_stripes(s, AUDIT_STRIPES);
     chunks_sort(s);
-    STATUS_SET(&s->d->report, unknown_stripes, s->n_chunks);
+    qsort(s->unknown, s->n_unknown, sizeof(*s->unknown), chunk_id_cmp); /* The stripe is their first member. */
     r = visit_files(s, leader, name_unknown);
+    STATUS_SET(&s->d->report, unknown_stripes, count_unknown_stripes(s));
+    free(TAKE(s->unknown));
     s->n_chunks = 0;
     return r;
 }

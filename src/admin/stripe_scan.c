@@ -20,6 +20,19 @@ bool stripe_scan_retry(struct fiber *f, int status, unsigned *tries)
            fiber_sleep_ms(f, (uint64_t)RETRY_MS << (*tries)++) == 0;
 }
 
+static void report_page(const struct stripe_scan *scan, const struct stripe_audit_res *res)
+{
+    for (uint32_t i = 0, at = 0; i < res->found.n; i++) {
+        const uint32_t from = at;
+
+        scan->found(scan->arg, res->found.items[i]);
+        for (; scan->unknown && at + 3 <= res->unknown.n && res->unknown.items[at] == i; at += 3)
+            scan->unknown(scan->arg, res->found.items[i], res->unknown.items[at + 1], res->unknown.items[at + 2]);
+        if (scan->unknown && at == from)
+            scan->unknown(scan->arg, res->found.items[i], 0, 0);
+    }
+}
+
 static int scan_node(struct fiber *f, void *arg)
 {
     const struct node_scan *n = arg;
@@ -39,8 +52,8 @@ static int scan_node(struct fiber *f, void *arg)
         do
             r = rpc_ask_one(f, n->node->endpoint, &req, &res);
         while (stripe_scan_retry(f, r, &tries));
-        for (uint32_t i = 0; r == 0 && i < res.found.n; i++)
-            n->scan->found(n->scan->arg, res.found.items[i]);
+        if (r == 0)
+            report_page(n->scan, &res);
         fiber_release(f, mark);
     }
     if (r < 0)

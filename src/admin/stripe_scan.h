@@ -13,6 +13,8 @@ struct stripe_scan {
     void (*found)(void *arg, struct chunk_id id);
     void (*failed)(void *arg, uint32_t node, int status);
     void *arg;
+    /* Unless it is NULL, this follows found() for each epoch of a stripe's unknown versions, or once with 0 if the node has named none. */
+    void (*unknown)(void *arg, struct chunk_id stripe, uint64_t epoch, uint64_t offset);
 };
 
 void stripe_scan_run(struct fiber *f, const struct stripe_scan *scan);

@@ -57,14 +57,14 @@ static const struct damage_report *audit(void)
     return &found.report;
 }
 
-/* The report also has the paths of the file in all @snapshots. */
-static void assert_file_is_unknown(uint32_t snapshots)
+/* A snapshot that is older than the unknown versions is not listed. */
+static void assert_file_is_unknown(void)
 {
     const struct damage_report *r = audit();
 
     ck_assert(r->complete);
     ck_assert_uint_eq(r->unknown_stripes, 1);
-    ck_assert_uint_eq(r->unknown_files.n, 1 + snapshots);
+    ck_assert_uint_eq(r->unknown_files.n, 1);
     ck_assert_str_eq(r->unknown_files.items[0], "/file");
 }
 
@@ -101,7 +101,7 @@ START_TEST(resuming_deletes_the_stripes_that_no_replica_knows)
     abandon(3);
     (void)encode_on(HOLDER, ino, 0, archive);
     ck_assert_uint_eq(stripes_seen(0, NULL), 2);
-    assert_file_is_unknown(0);
+    assert_file_is_unknown();
     OK(cluster_class(scene.c, &(struct class_req){.op = CLASS_RESUME}));
     AWAIT(((void)encode_on(HOLDER, ino, 0, archive), !stripes_seen(ino, NULL)));
 }
@@ -122,7 +122,7 @@ static void check_outdated_survivor(bool history)
     node_power_cut(2);
     store_boot(node_at(3));
     abandon(2);
-    assert_file_is_unknown(history);
+    assert_file_is_unknown();
 }
 
 START_TEST(an_older_version_does_not_vouch_for_a_stripe)
@@ -147,6 +147,44 @@ START_TEST(overwritten_and_retained_blocks_are_known)
     abandon(2);
     ck_assert(audit()->complete);
     ck_assert_uint_eq(found.report.unknown_stripes, 0);
+}
+END_TEST
+
+/* The stripe keeps the truncated blocks, because it is mostly needed. No snapshot was taken while the file had them. */
+START_TEST(truncated_blocks_are_no_loss)
+{
+    start();
+    file_truncate(ino, BLOCKS - 2);
+    snapshot_take("shorter");
+    file_write(ino, 0, 1);
+    file_truncate(ino, BLOCKS - 4);
+    file_truncate(ino, 2 * BLOCKS);
+    snapshot_take("longer");
+    run_ms(5000);
+    abandon(2);
+    ck_assert(audit()->complete);
+    ck_assert_uint_eq(found.report.unknown_stripes, 0);
+    ck_assert_uint_eq(found.report.unknown_files.n, 0);
+}
+END_TEST
+
+START_TEST(a_snapshot_is_listed_for_blocks_that_the_file_has_truncated)
+{
+    uint64_t last;
+
+    start();
+    snapshot_take("before");
+    file_truncate(ino, 0);
+    run_ms(5000);
+    abandon(2);
+    ck_assert_uint_eq(audit()->unknown_stripes, 0);
+    last = cluster_store_of(scene.c, 3);
+    node_lose_disk(3);
+    AWAIT(!fsm_store(leader_state(), last) || (cluster_say_abandon(scene.c, (struct wire_u64s){&last, 1}), false));
+    run_ms(5000);
+    ck_assert_uint_eq(audit()->unknown_stripes, 1);
+    ck_assert_uint_eq(found.report.unknown_files.n, 1);
+    ck_assert_str_eq(found.report.unknown_files.items[0], "/.snapshots/before/file");
 }
 END_TEST
 
@@ -227,7 +265,8 @@ int main(void)
     const TTest *const tests[] = {a_narrow_stripe_is_judged_by_its_own_positions, resuming_deletes_the_stripes_that_no_replica_knows,
                                   an_older_version_does_not_vouch_for_a_stripe, a_snapshot_does_not_vouch_for_a_later_stripe,
                                   overwritten_and_retained_blocks_are_known, a_replica_that_fails_to_answer_vouches_for_nothing,
-                                  a_holder_that_has_just_returned_is_not_unavailable, a_lost_listing_is_repeated};
+                                  a_holder_that_has_just_returned_is_not_unavailable, a_lost_listing_is_repeated,
+                                  truncated_blocks_are_no_loss, a_snapshot_is_listed_for_blocks_that_the_file_has_truncated};
 
     return cases_run("audit", tests, ARRAY_SIZE(tests));
 }

@@ -223,7 +223,7 @@ int recover_list_files(const struct context *c, const char *endpoint, struct ris
 
     if (stripes) {
         l.unexamined = json_array();
-        stripe_scan_run(c->f, &(struct stripe_scan){stripes->map, stripes->tag, stripes->req, stub_found, node_failed, &l});
+        stripe_scan_run(c->f, &(struct stripe_scan){stripes->map, stripes->tag, stripes->req, stub_found, node_failed, &l, NULL});
         json_object_set_new(report, "unexamined_nodes", l.unexamined);
         req.layers = l.no_stripe != NULL;
     }

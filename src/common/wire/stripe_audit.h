@@ -63,7 +63,13 @@ enum audit_kind {
     F(u64, store, 20, false)
 WIRE_DECLARE(stripe_audit_req, STRIPE_AUDIT_REQ)
 
+/*
+ * Only the metadata shows whether a file still has a block that no replica knows. `unknown` therefore has, for each epoch among such
+ * versions of a stripe, three numbers: the stripe's place in `found`, the epoch, and the lowest byte offset. They are omitted for a stripe
+ * with too many epochs, and by older nodes.
+ */
 #define STRIPE_AUDIT_RES(F, S, L) \
     L(chunk_id, found, 1, false)    /* For a stripe, `index` is a part of its hash. */ \
-    S(audit_cursor, next, 2, false) /* absent at the end */
+    S(audit_cursor, next, 2, false) /* absent at the end */ \
+    F(u64s, unknown, 3, false)
 WIRE_DECLARE(stripe_audit_res, STRIPE_AUDIT_RES)

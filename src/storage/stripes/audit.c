@@ -20,6 +20,7 @@ enum {
     PAGE_CHUNKS = 256, /* bounds the reply */
     BATCH_CHUNKS = 32,
     LISTINGS_MAX = 4,
+    UNKNOWN_EPOCHS_MAX = 16, /* of one stripe; this bounds the reply too */
 };
 
 /* ---- the stripes of one chunk ---- */
@@ -489,48 +490,88 @@ static int may_know(const struct audit *a, const struct replica_answers *all, co
     return r;
 }
 
-/* Finds the first block of the stripe that no replica knows, in the live file or in its own generation. Returns 0 if there is none. */
-static int find_unknown(struct fiber *f, const struct audit *a, const struct stripe_header *h, uint32_t *ret_block)
+/* Marks those of the @n @versions of one chunk that some replica knows, in the live file or in its history. */
+static int find_known(struct fiber *f, const struct audit *a, const struct stripe_header *h, const struct block_version *versions,
+                      uint32_t n, bool *known)
+{
+    const uint32_t index = h->span * SPAN_CHUNKS + versions->block / BLOCKS_PER_CHUNK;
+    const size_t mark = fiber_mark(f);
+    uint32_t below = 0;
+    int failure = 0;
+
+    do {
+        const struct replica_answers *all;
+        const int r = look_at_replicas(f, a->s, h->ino, index, below, &all);
+        uint32_t older = 0;
+
+        if (r < 0)
+            return r;
+        work_count(WORK_ITEMS, n / 4);
+        for (uint32_t i = 0; i < n; i++) {
+            const int knows = known[i] ? 1 : may_know(a, all, &versions[i]);
+
+            known[i] = knows > 0;
+            failure = MIN(failure, knows);
+        }
+        for (const struct replica_answer *x = all->of; x < all->of + all->n; x++)
+            older = x->status == 0 ? MAX(older, x->look.older) : older;
+        below = !below || older < below ? older : 0;
+        fiber_release(f, mark);
+    } while (below && memchr(known, false, n));
+    return memchr(known, false, n) ? failure : 0;
+}
+
+/* The versions of a stripe that no replica knows. Of each epoch, only the one at the lowest offset matters. */
+struct unknown_versions {
+    uint32_t n; /* may be one more than there is space for */
+    struct block_version of[UNKNOWN_EPOCHS_MAX];
+};
+
+static int find_unknown(struct fiber *f, const struct audit *a, const struct stripe_header *h, struct unknown_versions *out)
 {
     struct block_version *versions = fiber_alloc(f, h->n_blocks * sizeof(*versions), NULL);
     bool *known = fiber_alloc(f, h->n_blocks * sizeof(*known), NULL);
-    const size_t mark = fiber_mark(f);
+    int r = 0;
 
     stripe_header_versions(h, versions);
-    for (uint32_t i = 0; i < h->n_blocks; i++) {
-        const uint32_t chunk = versions[i].block / BLOCKS_PER_CHUNK, below[] = {0, epoch_gen(versions[i].vepoch) + 1};
-        int failure = 0;
-
-        for (uint32_t view = 0; view < ARRAY_SIZE(below) && !known[i]; view++, fiber_release(f, mark)) {
-            const struct replica_answers *all;
-            const int r = look_at_replicas(f, a->s, h->ino, h->span * SPAN_CHUNKS + chunk, below[view], &all);
-
-            if (r < 0)
-                return r;
-            for (uint32_t k = i; k < h->n_blocks && versions[k].block / BLOCKS_PER_CHUNK == chunk; k++)
-                known[k] = known[k] || may_know(a, all, &versions[k]) > 0;
-            failure = failure ? failure : may_know(a, all, &versions[i]);
-        }
-        if (!known[i]) {
-            *ret_block = versions[i].block;
-            return failure ? failure : 1;
-        }
+    for (uint32_t first = 0, end = 0; r == 0 && first < h->n_blocks; first = end) {
+        while (end < h->n_blocks && versions[end].block / BLOCKS_PER_CHUNK == versions[first].block / BLOCKS_PER_CHUNK)
+            end++;
+        r = find_known(f, a, h, versions + first, end - first, known + first);
     }
-    return 0;
+    out->n = 0;
+    work_count(WORK_ITEMS, h->n_blocks / 4);
+    for (uint32_t i = 0; i < h->n_blocks && out->n <= UNKNOWN_EPOCHS_MAX; i++) {
+        for (uint32_t k = 0; k < out->n && !known[i]; k++)
+            known[i] = out->of[k].vepoch == versions[i].vepoch;
+        if (!known[i] && out->n++ < UNKNOWN_EPOCHS_MAX)
+            out->of[out->n - 1] = versions[i];
+    }
+    return r;
 }
 
-/* Returns 1 if the stripe has a block that no replica knows, although the file was neither deleted nor truncated. */
-static int is_unknown(struct fiber *f, const struct audit *a, struct stripe_header *h)
+/* Reports the stripe if it has a block that no replica knows, unless the file is deleted or ends before that. */
+static int audit_stripe(struct fiber *f, const struct audit *a, struct stripe_header *h)
 {
+    const uint64_t start = (uint64_t)h->span * SPAN_BLOCKS * BLOCK_SIZE;
+    struct stripe_audit_res *res = a->res;
+    struct unknown_versions unknown;
     struct ino_check_res leader;
-    uint32_t block = 0;
-    const int r = find_unknown(f, a, h, &block);
+    const int r = find_unknown(f, a, h, &unknown);
 
-    if (r <= 0)
+    if (r < 0 || !unknown.n)
         return r;
     ino_check(f, a->s, &h->ino, 1, &leader);
-    return leader.states.p[0] != INO_DEAD &&
-           (!leader.facts.n || leader.kept.n || leader.facts.items[0].size > ((uint64_t)h->span * SPAN_BLOCKS + block) * BLOCK_SIZE);
+    if (leader.states.p[0] == INO_DEAD ||
+        (leader.facts.n && !leader.kept.n && leader.facts.items[0].size <= start + (uint64_t)unknown.of->block * BLOCK_SIZE))
+        return 0;
+    for (uint32_t i = 0; i < unknown.n && unknown.n <= UNKNOWN_EPOCHS_MAX; i++) {
+        res->unknown.items[res->unknown.n++] = res->found.n;
+        res->unknown.items[res->unknown.n++] = unknown.of[i].vepoch;
+        res->unknown.items[res->unknown.n++] = start + (uint64_t)unknown.of[i].block * BLOCK_SIZE;
+    }
+    res->found.items[res->found.n++] = (struct chunk_id){h->ino, (uint32_t)h->hash};
+    return 0;
 }
 
 static int audit_stripes(struct fiber *f, struct audit a)
@@ -550,13 +591,11 @@ static int audit_stripes(struct fiber *f, struct audit a)
         *at = (struct audit_cursor){key->group, key->ino, key->span, key->stripe.number, key->stripe.hash};
         if (stripe_header_decode(page.rows[i].header, &h) < 0)
             continue;
-        r = is_unknown(f, &a, &h);
-        if (r > 0)
-            a.res->found.items[a.res->found.n++] = (struct chunk_id){key->ino, (uint32_t)key->stripe.hash};
+        r = audit_stripe(f, &a, &h);
         fiber_release(f, mark);
     }
     a.res->has_next = page.more || i < page.n;
-    return MIN(r, 0);
+    return r;
 }
 
 /* ---- requests ---- */
@@ -566,6 +605,8 @@ static int stripe_audit(struct fiber *f, struct storage_server *s, const struct 
     const struct audit a = {.s = s, .req = req, .res = res};
 
     res->found.items = fiber_alloc(f, PAGE_CHUNKS * sizeof(*res->found.items), NULL);
+    if (req->kind == AUDIT_STRIPES)
+        res->unknown.items = fiber_alloc(f, sizeof(uint64_t[PAGE_CHUNKS][UNKNOWN_EPOCHS_MAX][3]), NULL);
     res->next = req->at;
     return req->kind == AUDIT_STUBS ? audit_stubs(f, a) : req->kind == AUDIT_STRIPES ? audit_stripes(f, a) : -TC_E_INVAL;
 }
