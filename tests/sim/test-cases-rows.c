@@ -4,6 +4,7 @@
  * The cases record the blocks that they destroy, and derive from that record what must be readable.
  */
 #include "admin/damaged.h"
+#include "common/base/block_checksum.h"
 #include "meta/fsm/fsm.h"
 #include "sim/sim_disk.h"
 #include "sim/stripes.h"
@@ -494,6 +495,58 @@ START_TEST(a_former_holder_completes_its_successor)
 }
 END_TEST
 
+/* ---- invalid copies ---- */
+
+struct offer {
+    uint32_t bytes, mask_bytes, blocks;
+    uint64_t sum_error;
+};
+
+static int list_and_offer(struct fiber *f, struct node_call *call)
+{
+    const struct offer *o = call->arg;
+    struct holder_group *g = holder_group_new(f, call->s, group);
+    const struct block_mask mask = block_mask_of(o->blocks);
+    struct buf *data = o->bytes ? fiber_own_buf(f, buf_copy(written[ROWS], o->bytes)) : NULL;
+    struct fragment_req req = {.group = group, .group_epoch = g->epoch, .flags = FRAGMENT_COPY, .intact = {mask.bits, o->mask_bytes},
+                               .sum = (data ? bytes_sum(data->data, data->len) : 0) + o->sum_error};
+    struct fragment_key cursor = {0};
+    struct fragment_res res;
+    struct stripe_page page;
+
+    OK(holders_list(g, &cursor, false, &page));
+    req.id = fragment_id_of(&page.items->key);
+    req.id.position = shape.positions[0];
+    req.header = (struct wire_bin){page.items->header.bytes.data, (uint32_t)page.items->header.bytes.len};
+    return holder_serve(f, call->s, MSG_FRAGMENT_PUT, &req, &data, &res);
+}
+
+static int offer(struct offer o)
+{
+    return node_call_finish(node_call_start(holders[0], list_and_offer, &o));
+}
+
+/* The offers have the blocks of another fragment. */
+START_TEST(an_invalid_copy_of_blocks_changes_nothing)
+{
+    enum { BYTES = ROWS * BLOCK_SIZE, MASK = sizeof(struct block_mask) };
+
+    start(2, 1, 0);
+    flip(0, 5);
+    flip(2, 5);
+    FAILS(INVAL, offer((struct offer){0, MASK, ROWS, 0}));
+    FAILS(BAD_MESSAGE, offer((struct offer){BYTES - 1, MASK, ROWS, 0}));
+    FAILS(BAD_MESSAGE, offer((struct offer){BYTES, MASK - 1, ROWS, 0}));
+    FAILS(BAD_MESSAGE, offer((struct offer){BYTES, MASK, ROWS, 1}));
+    FAILS(CHUNK_CORRUPT, offer((struct offer){BYTES - BLOCK_SIZE, MASK, ROWS, 0}));
+    FAILS(CHUNK_CORRUPT, offer((struct offer){BYTES, MASK, BLOCKS_PER_CHUNK, 0}));
+    OK(offer((struct offer){BYTES, MASK, 5, 0}));
+    flip(0, 5);
+    scrub();
+    AWAIT(only_stripe(ino).complete);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {a_new_holder_rebuilds_from_corrupt_fragments, a_stripe_without_any_intact_fragment_is_read_and_repaired,
@@ -504,7 +557,8 @@ int main(void)
                                   a_drain_moves_the_intact_blocks_of_a_corrupt_fragment,
                                   a_salvaged_stripe_does_not_hold_back_a_replacement,
                                   a_salvaged_stripe_does_not_keep_a_dead_node_in_its_group,
-                                  a_repair_that_needs_a_silent_holder_holds_back_its_replacement};
+                                  a_repair_that_needs_a_silent_holder_holds_back_its_replacement,
+                                  an_invalid_copy_of_blocks_changes_nothing};
 
     return cases_run("rows", tests, ARRAY_SIZE(tests));
 }

@@ -206,7 +206,7 @@ static int do_without(const struct group_pass *p, const struct listed_stripe *st
 /* The blocks that could be obtained protect their rows, and a leaving member may be the only one that has them. */
 static int store_rest(const struct group_pass *p, const struct listed_stripe *st, struct buf *data, const struct block_mask *intact)
 {
-    const int r = block_mask_count(*intact) && !is_incomplete(st) ? store(p, st, data, intact) : 0;
+    const int r = block_mask_count(*intact) && !is_incomplete(st) && TC_RULE(ROW_STAYS) ? store(p, st, data, intact) : 0;
 
     return r == -TC_E_CHUNK_CORRUPT || (r == -TC_E_NOSPC && p->kind == PASS_REPAIR) ? 0 : r; /* The node keeps the file that it has. */
 }
