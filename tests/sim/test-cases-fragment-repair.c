@@ -643,11 +643,11 @@ START_TEST(a_stripe_without_a_header_goes_when_no_stub_needs_it)
     file_write(ino, 0, BLOCKS - 1);
     snapshot_take("with-one-stub");
     file_write(ino, 0, BLOCKS);
-    run_ms(3 * LONG_MS);
+    run_ms(UINT64_C(3) * LONG_MS);
     ck_assert(group_now(group) && unrepaired(holders[0]) == 1 && unrepaired(holders[1]) == 1);
     reads = trap_set((struct trap){.type = MSG_READ, .to = 3, .drop = true});
     snapshot_delete("with-one-stub");
-    run_ms(3 * LONG_MS);
+    run_ms(UINT64_C(3) * LONG_MS);
     ck_assert(group_now(group) && unrepaired(holders[0]) == 1 && unrepaired(holders[1]) == 1);
     trap_stop(reads);
     AWAIT(!group_now(group));

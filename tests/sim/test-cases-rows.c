@@ -395,13 +395,13 @@ START_TEST(a_salvaged_stripe_does_not_hold_back_a_replacement)
     puts = trap_set((struct trap){.type = MSG_FRAGMENT_PUT, .drop = true});
     finders_enable(true);
     scrub();
-    run_ms(4 * LONG_MS);
+    run_ms(UINT64_C(4) * LONG_MS);
     ck_assert(lacks_fragments(holders[0]) && lacks_fragments(holders[2]));
     trap_stop(puts);
     AWAIT(!lacks_fragments(holders[0]) && !lacks_fragments(holders[2]));
     ck_assert_uint_eq(unreadable_spans(), 1);
     node_power_cut(holders[1]);
-    run_ms(2 * LONG_MS);
+    run_ms(UINT64_C(2) * LONG_MS);
     replace_disk(1);
     AWAIT(!lacks_fragments(holders[0]) && !lacks_fragments(holders[1]) && !lacks_fragments(holders[2]));
     ck_assert_uint_eq(unreadable_spans(), 1);
@@ -435,9 +435,9 @@ START_TEST(a_repair_that_needs_a_silent_holder_holds_back_its_replacement)
     node_lose_disk(holders[1]);
     flip(0, 5);
     scrub();
-    run_ms(2 * LONG_MS);
+    run_ms(UINT64_C(2) * LONG_MS);
     store_boot(node_at(holders[1]));
-    run_ms(2 * LONG_MS);
+    run_ms(UINT64_C(2) * LONG_MS);
     ck_assert(lacks_fragments(holders[0]) && cluster_store_of(scene.c, holders[1]) == old);
 }
 END_TEST
