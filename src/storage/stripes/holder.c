@@ -61,6 +61,15 @@ static enum holder_space space_of(const struct storage_server *s, uint64_t wante
     return st.space < store_reclaim_below(st.total) ? HOLDER_TIGHT : HOLDER_SPACIOUS;
 }
 
+/* A member may keep the fragment of a lost position for whoever fills that (PROTOCOL 23.17). */
+static bool stands_in(const struct asked *a)
+{
+    const struct map_pg *g = group_of(a);
+    const uint32_t at = a->req->id.position;
+
+    return g && (a->req->flags & FRAGMENT_COPY) && at < g->n && !map_store_there(a->s->map, g->voters[at]) && map_is_c1(g, a->s->id.store);
+}
+
 static int may_put(void *arg, const struct fragment_row *row)
 {
     const struct asked *a = arg;
@@ -72,7 +81,7 @@ static int may_put(void *arg, const struct fragment_row *row)
 
     if (r < 0)
         return r;
-    if (!(at < g->n && g->voters[at] == self) && !(at < g->n_next && g->next[at] == self) && TC_RULE(HOLDER_EPOCH))
+    if (!(at < g->n && g->voters[at] == self) && !(at < g->n_next && g->next[at] == self) && !stands_in(a) && TC_RULE(HOLDER_EPOCH))
         return -TC_E_NOT_VOTER;
     if (!layout_by_id(c, group_layout(a->req->group))->closed || !TC_RULE(STAYS_EMPTY))
         return 0;
@@ -180,7 +189,7 @@ static int put(struct fiber *f, struct asked *a, const struct fragment_key *key,
         r = fragment_write(f, a->s->cs, key, slice_of(a->req->header.p, a->req->header.n), data, (struct fragment_guard){may_put, a});
     if (r == 0 && (!data || a->req->intact.n))
         fragment_repair_note(a->s, key->group);
-    if (r == 0 && check_epoch(a) < 0)
+    if (r == 0 && (check_epoch(a) < 0 || stands_in(a)))
         former_holder_note(a->s, key->group);
     return r;
 }

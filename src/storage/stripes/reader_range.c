@@ -65,17 +65,22 @@ static void add_source(struct range *r, uint64_t store, uint32_t index)
     r->sources[at] = (struct source){.store = store, .index = index};
 }
 
-static void find_sources(struct range *r)
+/* With a @shift, each member is asked for the fragment of another position. Returns false after the last one. */
+static bool find_sources(struct range *r, uint32_t shift)
 {
     const struct stripe_header *h = &r->x->st->header;
     const struct holder_group *g = holder_group_new(r->f, r->x->s, r->x->st->key.group);
 
-    for (uint32_t index = 0; g && index < h->k + h->m; index++) {
+    r->n_sources = 0;
+    if (!g || shift >= shape_width(g->shape))
+        return false;
+    for (uint32_t index = 0; index < h->k + h->m; index++) {
         for (const struct holder *member = g->of; member < g->of + g->n; member++) {
-            if (member->position == h->positions[index])
+            if ((member->position + shift) % shape_width(g->shape) == h->positions[index])
                 add_source(r, member->store, index);
         }
     }
+    return true;
 }
 
 static struct fragment_req request_for(const struct range *r, const struct source *src)
@@ -113,7 +118,10 @@ static void source_end(struct range *r, struct source *src, int status, const st
         r->in_doubt = r->in_doubt || (status != -TC_E_NOENT && status != -TC_E_CHUNK_CORRUPT);
         return;
     }
-    stripe_parts_add(&r->parts, src->index, data->data, intact);
+    if (r->parts.n < ARRAY_SIZE(r->parts.of)) /* Former holders may have yet more copies. */
+        stripe_parts_add(&r->parts, src->index, data->data, intact);
+    else
+        r->in_doubt = true;
     if (block_mask_count(intact) == r->count) {
         r->data[src->index] = data->data;
         r->have |= 1U << src->index;
@@ -207,12 +215,14 @@ static int read_range(struct fiber *f, void *arg)
     struct extent *x = r->x;
 
     r->f = f;
-    r->batch = rpc_batch_new(f);
     r->parts.rows = r->count;
-    find_sources(r);
-    do {
-        ask_sources(r);
-    } while (await_source(r) && !is_complete(r));
+    /* As a last resort, a member may be a former holder of another position, or stand in for a vacancy (PROTOCOL 23.17). */
+    for (uint32_t shift = 0; !is_complete(r) && find_sources(r, shift); shift++) {
+        r->batch = rpc_batch_new(f);
+        do {
+            ask_sources(r);
+        } while (await_source(r) && !is_complete(r));
+    }
     if (r->data[r->index]) {
         memcpy(r->out, r->data[r->index], (size_t)r->count * BLOCK_SIZE);
     } else if (suffices(r, r->have)) {
