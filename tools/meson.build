@@ -30,8 +30,8 @@ endif
 # The daemons stand here, behind the libraries they are made of.
 executable('tercet-meta', '../src/meta/main.c', dependencies: [meta_dep], link_whole: build_lib, install: true,
   install_dir: get_option('sbindir'))
-executable('tercet-storage', '../src/storage/main.c', dependencies: [storage_dep], link_whole: build_lib, install: true,
-  install_dir: get_option('sbindir'))
+executable('tercet-storage', '../src/storage/main.c', '../src/storage/main_rescue.c', dependencies: [storage_dep], link_whole: build_lib,
+  install: true, install_dir: get_option('sbindir'))
 executable('tercet-notify', '../src/notify/main.c', dependencies: [notify_dep], link_whole: build_lib, install: true,
   install_dir: get_option('sbindir'))
 gateway_exe = executable('tercet-gateway', '../src/gateway/main.c', dependencies: [gateway_dep], link_whole: build_lib, install: true,

@@ -18,6 +18,7 @@
 #include "common/status/disk_monitor.h"
 #include "common/store/space_reserve.h"
 #include "common/wire/map.h"
+#include "storage/main_rescue.h"
 #include "storage/server/disk_info.h"
 #include "storage/server/server.h"
 
@@ -111,6 +112,21 @@ static int await_halves(const struct cli *c, const struct config_node *node)
     return cli_again(c, "the data directory or the fast device has changed");
 }
 
+/* Exits without waiting for disk jobs, because all that was acknowledged is durable. */
+static int leave(int status)
+{
+    (void)fflush(NULL);
+    _exit(status);
+}
+
+static bool was_removed(struct storage_server *server)
+{
+    struct storage_status status;
+
+    storage_server_status(server, &status);
+    return status.removed;
+}
+
 static int run(const struct cli *c, struct config *config, uint32_t id)
 {
     const struct config_node *node = config_storage(config, id);
@@ -126,6 +142,8 @@ static int run(const struct cli *c, struct config *config, uint32_t id)
         (void)cli_failed(c, "%s has no section [storage.%u]", config->path, id);
         return CLI_CONFIG;
     }
+    if (main_rescue_is_due())
+        return leave(main_rescue_removed(c, config, node));
     disk_keep_literal_zone(vfs_posix(), config, node);
     if (config_unresolved(config, "storage", id, NULL)) {
         (void)cli_failed(c, "%s", config_unresolved(config, "storage", id, NULL));
@@ -204,25 +222,32 @@ static int run(const struct cli *c, struct config *config, uint32_t id)
         r = cli_again(c, "the index or journal is corrupt"); /* to salvage the index, or as an empty store (PROTOCOL 4.15) */
     else if (d.err == -TC_E_AGAIN)
         r = cli_again(c, "the data directory has to be reopened");
+    else if (d.err && was_removed(server))
+        r = main_rescue_restart(c);
     else if (d.err) {
         (void)cli_failed(c, "ended: %s", tc_strerror(d.err));
         r = cli_status_of(d.err);
     }
-    fflush(NULL);
-    _exit(r); /* what was acknowledged is durable; disk jobs need not be waited for */
+    return leave(r);
 }
 
 int main(int argc, char **argv)
 {
     uint64_t id = 0;
+    const char *rescue = NULL, *save = NULL;
     const struct cli_option options[] = {
         {.name = "id", .value = "N", .text = "ID of this node: the N of its [storage.N] section in the configuration", .number = &id},
+        {.name = "rescue", .value = "DIR", .string = &rescue,
+         .text = "give the cluster the data that it has lost, from the directory of an abandoned, replaced or removed node, and exit"},
+        {.name = "save", .value = "DIR", .string = &save,
+         .text = "with --rescue: copy the blocks that cannot safely be put back into this new directory"},
         {0},
     };
     struct cli c = {.program = "tercet-storage",
                     .synopsis = "--config=FILE --id=N",
                     .summary = "Runs a Tercet storage node in the foreground, logging to standard error.",
                     .examples = "tercet-storage --config=/etc/tercet/tercet.conf --id=1\n"
+                                "tercet-storage --rescue=/mnt/old-disk\n"
                                 "tercet-storage --check-config",
                     .options = options,
                     .config = true,
@@ -234,10 +259,18 @@ int main(int argc, char **argv)
         return status;
     if (c.n_args)
         return cli_usage_error(&c, "unexpected argument %s; see --help", cli_quote(c.args[0]));
-    if (!c.check_config && !id)
+    if (rescue && (cli_given(&c, "id") || c.check_config))
+        return cli_usage_error(&c, "--rescue cannot be combined with --id or --check-config");
+    if (save && !rescue)
+        return cli_usage_error(&c, "--save requires --rescue");
+    if ((rescue && !*rescue) || (save && !*save))
+        return cli_usage_error(&c, "--rescue and --save each need a directory");
+    if (!c.check_config && !id && !rescue)
         return cli_usage_error(&c, "--id=N is required; N is the number of a [storage.N] section in the configuration");
     if (!cli_config(&c, &config, &status))
         return status;
+    if (rescue)
+        return leave(main_rescue(&c, config, rescue, save));
     status = id > UINT32_MAX ? cli_usage_error(&c, "--id is too large") : run(&c, config, (uint32_t)id);
     config_free(config);
     return status;

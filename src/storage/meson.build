@@ -61,6 +61,10 @@ storage_lib = static_library('tc_storage', files(
   'repair/verify.c',
   'repair/scrub.c',
   'repair/scrub_repair.c',
+  'rescue/rescue.c',
+  'rescue/rescue_fragments.c',
+  'rescue/rescue_replicas.c',
+  'rescue/rescue_save.c',
   'server/server.c',
   'server/server_aside.c',
   'server/server_backup.c',
@@ -106,6 +110,7 @@ storage_lib = static_library('tc_storage', files(
   'stripes/reader_range.c',
   'stripes/reader_replica.c',
   'stripes/reader_watch.c',
+  'stripes/stripe_need.c',
   'stripes/stripes.c',
 ), client_only ? [] : files('stripes/stripe_codec.c'), dependencies: [common_dep, status_dep, isal_dep, zstd_dep])
 storage_dep = declare_dependency(link_with: storage_lib, include_directories: src_inc, dependencies: [common_dep, status_dep])

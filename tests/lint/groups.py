@@ -29,7 +29,7 @@ ALLOWED: dict[str, list[str]] = {
     'They repair and move replicas. recovery_holders.c does the bookkeeping for holder groups.': [
         'storage/repair/compare_*.c', 'storage/repair/heal.c', 'storage/repair/joined.c', 'storage/repair/look.c',
         'storage/repair/recovery.c', 'storage/repair/recovery_former.c', 'storage/repair/recovery_group.c', 'storage/repair/refill*.c',
-        'storage/repair/retire.c', 'storage/repair/scrub*.c'],
+        'storage/repair/retire.c', 'storage/repair/scrub*.c', 'storage/rescue/rescue.c pass', 'storage/rescue/rescue_replicas.c hand_over'],
     'Holder groups have no replication factor, and are never narrowed.': [
         'common/wire/map.c map_least_write_quorum', 'meta/fsm/fsm_replication.c', 'meta/nodes/server_replication.c',
         'meta/server/server_placement.c describe_quorums narrow_group placement_narrow'],

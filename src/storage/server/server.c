@@ -393,7 +393,10 @@ static void store_fatal(void *arg, int err, const char *why)
 
 static void store_damaged(void *arg, const struct chunk_key *key)
 {
-    scrub_newly_damaged(arg, key);
+    struct storage_server *s = arg;
+
+    if (!s->removed)
+        scrub_newly_damaged(s, key);
 }
 
 static int open_dir(struct storage_server *s)
@@ -540,10 +543,9 @@ static int open_all(struct storage_server *s)
     return r < 0 ? r : leader_open(s);
 }
 
-int storage_server_open(struct env *env, const struct storage_config *cfg, struct storage_server **ret_server)
+static struct storage_server *server_new(struct env *env, const struct storage_config *cfg)
 {
     struct storage_server *s = tc_calloc(1, sizeof(*s));
-    int r;
 
     s->env = s->fibers.env = env;
     s->vfs = env_vfs(env);
@@ -561,7 +563,29 @@ int storage_server_open(struct env *env, const struct storage_config *cfg, struc
     durable_init(&s->id_file, s->vfs, s->dir, "identity");
     durable_init(&s->map_file, s->vfs, s->dir, "map");
     durable_init(&s->joined_file, s->vfs, s->dir, "joined");
-    r = open_all(s);
+    return s;
+}
+
+int server_open_files(struct env *env, const struct storage_config *cfg, struct storage_server **ret_server)
+{
+    struct storage_server *s = server_new(env, cfg);
+    int r = open_dir(s);
+
+    s->removed = true;
+    if (r == 0)
+        r = open_files(s);
+    if (r < 0)
+        storage_server_close(s);
+    else
+        *ret_server = s;
+    return r;
+}
+
+int storage_server_open(struct env *env, const struct storage_config *cfg, struct storage_server **ret_server)
+{
+    struct storage_server *s = server_new(env, cfg);
+    const int r = open_all(s);
+
     if (r < 0) {
         storage_server_close(s);
         return r;
@@ -654,6 +678,7 @@ void storage_server_status(struct storage_server *s, struct storage_status *ret_
         .start = s->id.start,
         .map_epoch = s->map ? s->map->epoch : 0,
         .registered = s->registered,
+        .removed = s->removed,
         .chunks = st.chunks,
         .used = st.blocks * BLOCK_SIZE + st.fragment_bytes,
         .free = st.free,

@@ -55,6 +55,7 @@ struct storage_status {
     uint64_t start;     /* start counter */
     uint64_t map_epoch; /* durable here; 0: none yet */
     bool registered;    /* the leader confirmed this start */
+    bool removed;       /* The leader has said that the directory no longer belongs to the cluster. */
     uint64_t chunks, used, free;
     uint64_t behind;    /* chunks still to be brought up to date */
 };

@@ -167,6 +167,7 @@ struct storage_server {
     bool empty;      /* formatted in this life */
     uint64_t opened_on; /* size of the disk that it was opened on */
     bool registered;
+    bool removed; /* as in struct storage_status */
     uint64_t registered_epoch; /* of the leader's map at the last registration */
     uint64_t cluster_tag;
 
@@ -266,6 +267,8 @@ struct storage_server {
 };
 
 /* server.c */
+/* Opens the files of an existing directory, and starts nothing. Corrupt files are an error, and stay where they are. */
+TC_MUST_CHECK int server_open_files(struct env *env, const struct storage_config *cfg, struct storage_server **ret_server);
 void server_fatal(struct storage_server *s, int err, const char *why);
 /* The leader has said that the files cannot be used: the process ends, and the next start puts all files aside (server_aside.c). */
 void server_damaged(struct storage_server *s, const char *why);
@@ -390,6 +393,10 @@ void clock_on_beat(struct storage_server *s, const struct store_beat_res *res);
 
 /* server_leader.c */
 int leader_open(struct storage_server *s);
+/* These are for a server that does not register. The second searches for the leader, and returns UNREACHABLE at the @deadline. */
+TC_MUST_CHECK int leader_links_open(struct storage_server *s);
+TC_MUST_CHECK int leader_request(struct fiber *f, struct storage_server *s, uint16_t type, const void *req, uint64_t deadline,
+                                 void *ret_res);
 /* A last word to the leader: the disk fails. */
 void leader_last_word(struct storage_server *s);
 void leader_tell(struct storage_server *s); /* the next beat now */

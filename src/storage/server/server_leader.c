@@ -20,6 +20,7 @@
 #include "storage/stripes/stripes.h"
 
 #define CALL_NS (600 * NS_PER_MS)
+#define ASK_NS NS_PER_S /* for one attempt of leader_request(), which includes connecting */
 #define MAP_CALL_NS (250 * NS_PER_MS)
 #define BEAT_MS_DEFAULT 200 /* until the leader names an interval */
 #define BEAT_MS_MIN 50u
@@ -695,6 +696,45 @@ static void beat_fire(struct env_timer *t)
         send_register(s);
 }
 
+int leader_request(struct fiber *f, struct storage_server *s, uint16_t type, const void *req, uint64_t deadline, void *ret_res)
+{
+    const size_t mark = fiber_mark(f);
+
+    for (; env_now(s->env) < deadline && !fiber_cancelled(f); fiber_release(f, mark)) {
+        const struct rpc_query q = {.type = type, .body = req, .deadline = env_now(s->env) + ASK_NS, .retry_ns = RETRY_NS};
+        struct rpc_answer *a = rpc_answer_new(f);
+        struct rpc_batch *batch = rpc_batch_new(f);
+
+        rpc_batch_send(batch, leader_current(s), &q, a);
+        (void)rpc_batch_next(batch, 0);
+        if (a->status == 0)
+            return rpc_decode(a, schema_of(type, WIRE_REPLY), ret_res);
+        if (a->status == -TC_E_NOT_LEADER)
+            leader_hint(s, a->body);
+        else
+            leader_next(s);
+        lost_silence(s);
+        (void)fiber_sleep_until(f, env_now(s->env) + RETRY_NS);
+    }
+    return -TC_E_UNREACHABLE;
+}
+
+int leader_links_open(struct storage_server *s)
+{
+    if (!s->cfg.n_metas)
+        return -TC_E_CONFIG;
+    s->links = tc_calloc(LEADER_LINKS_MAX, sizeof(*s->links));
+    for (uint32_t i = 0; i < s->cfg.n_metas; i++) {
+        int r = link_at(s, wire_str_of(s->cfg.metas[i]));
+
+        if (r < 0)
+            return r;
+    }
+    if (s->map)
+        leader_learn(s, s->map);
+    return 0;
+}
+
 int leader_open(struct storage_server *s)
 {
     struct chunk_store_stats st;
@@ -705,20 +745,9 @@ int leader_open(struct storage_server *s)
     clock_open(s);
     s->beat_timer.fn = beat_fire;
     s->map_timer.fn = map_timer_fire;
-    if (!s->cfg.n_metas)
-        return -TC_E_CONFIG;
     s->run = env_random(s->env) | 1;
-    s->links = tc_calloc(LEADER_LINKS_MAX, sizeof(*s->links));
-    for (uint32_t i = 0; i < s->cfg.n_metas; i++) {
-        int r = link_at(s, wire_str_of(s->cfg.metas[i]));
-
-        if (r < 0)
-            return r;
-    }
-    if (s->map)
-        leader_learn(s, s->map);
     env_timer_set(s->env, &s->beat_timer, env_now(s->env));
-    return 0;
+    return leader_links_open(s);
 }
 
 void leader_close(struct storage_server *s)

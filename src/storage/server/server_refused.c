@@ -131,6 +131,7 @@ void register_removed(struct storage_server *s, const struct store_register_res 
                            : tc_strdup("this storage node was removed or replaced. Keep its data directory until tercet status reports "
                                        "no problems; the node can then rejoin with an empty one");
 
+    s->removed = true;
     server_fatal(s, -TC_E_CONFIG, why);
     free(why);
 }

@@ -72,6 +72,9 @@ static inline void round_repeat(struct span_round *r, int reason)
 /* encoder_survey.c */
 TC_MUST_CHECK int survey_stripes(struct span_round *r);
 TC_MUST_CHECK int survey_replicas(struct span_round *r);
+/* The rules all-replicas and stable-group (PROTOCOL 23.9), for answers about the version's own generation. */
+struct replica_answers;
+bool version_is_dead(const struct replica_answers *all, const struct block_version *id);
 
 /* encoder_write.c */
 /* The number of data fragments for a stripe of @blocks in the target layout. */

@@ -211,7 +211,7 @@ static struct chunk_block answer_about(const struct replica_answer *a, const str
     return block.kind != RUN_UNKNOWN && epoch_gen(block.vepoch) < epoch_gen(id->vepoch) ? (struct chunk_block){0} : block;
 }
 
-static bool is_dead(const struct replica_answers *all, const struct block_version *id)
+bool version_is_dead(const struct replica_answers *all, const struct block_version *id)
 {
     const struct chunk_block first = answer_about(all->of, id);
     uint32_t agree = 0;
@@ -243,7 +243,7 @@ static int judge(struct span_round *r, const struct block_version *first)
             if (epoch_gen(v->id.vepoch) != gen)
                 continue;
             v->judged = true;
-            v->dead = is_dead(all, &v->id);
+            v->dead = version_is_dead(all, &v->id);
         }
         (void)fiber_yield(r->f);
     }
