@@ -110,6 +110,7 @@ storage_lib = static_library('tc_storage', files(
   'stripes/reader_range.c',
   'stripes/reader_replica.c',
   'stripes/reader_watch.c',
+  'stripes/removed_layouts.c',
   'stripes/stripe_need.c',
   'stripes/stripes.c',
 ), client_only ? [] : files('stripes/stripe_codec.c'), dependencies: [common_dep, status_dep, isal_dep, zstd_dep])

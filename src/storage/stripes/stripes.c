@@ -106,6 +106,7 @@ void stripes_open(struct storage_server *s)
     env_queue_init(s->env, &s->stripes->queue, false);
     fragment_repair_open(s);
     former_holder_open(s);
+    removed_layouts_open(s);
     stripe_reader_open(s);
     finder_open(s);
 }
@@ -114,6 +115,7 @@ void stripes_map_changed(struct storage_server *s)
 {
     shifts_map_changed(s);
     former_holder_map_changed(s);
+    removed_layouts_map_changed(s);
     finder_map_changed(s);
 }
 
@@ -123,6 +125,7 @@ void stripes_close(struct storage_server *s)
         return;
     finder_close(s);
     former_holder_close(s);
+    removed_layouts_close(s);
     stripe_reader_close(s);
     fragment_repair_close(s);
     free(TAKE(s->stripes));

@@ -18,6 +18,7 @@ struct stripes {
     struct finder *finder;
     struct fragment_repair *repair;
     struct former_holder *former;
+    struct removed_layouts *removed;
     struct stripe_reader *reader;
 };
 
@@ -70,6 +71,11 @@ uint32_t former_holder_last_resorts(const struct storage_server *s, uint64_t gro
 bool former_holder_is_spare(const struct storage_server *s, uint64_t group);
 /* Returns the epoch of the last pause in which it has handed over all such fragments, or 0. */
 uint64_t former_holder_handed_over(const struct storage_server *s);
+
+/* removed_layouts.c */
+void removed_layouts_open(struct storage_server *s);
+void removed_layouts_close(struct storage_server *s);
+void removed_layouts_map_changed(struct storage_server *s);
 
 /* audit.c */
 void handle_stripe_audit(struct request *q);
