@@ -9,6 +9,7 @@
 
 #include "cli/cluster/cmd_class.h"
 #include "cli/cluster/cmd_damaged.h"
+#include "cli/cluster/recover.h"
 #include "cli/progress.h"
 #include "common/status/holder_sets.h"
 
@@ -94,6 +95,9 @@ static void print_findings(const struct damage_report *r)
                "or all their replicas are lost.\n", r->unknown_stripes, plural(r->unknown_stripes));
     STATUS_FOREACH(path, r->unknown_files)
         printf("  %s\n", cli_quote(*path));
+    if (r->files.n || r->unknown_stripes)
+        printf("If an old disk might still come back, do not resume yet, because some of its data can be used only until then.\n"
+               RESCUE_ADVICE);
     if (!r->complete)
         printf("The check is incomplete, so more data may be affected; see `tercet damaged`.\n");
     else if (!r->files.n && !r->unknown_stripes)

@@ -60,8 +60,9 @@ static void print_report(const struct damage_report *r)
         printf("  %s\n", cli_quote(*path));
     if (lost)
         printf("Reading a lost range fails with EIO; the rest of the file is readable. If a disk or its cable may be at fault, fix that\n"
-               "and run `tercet scrub`. Otherwise restore the file from a snapshot that is not listed, a mirror or a backup, or\n"
-               "delete it. A snapshot or the trash keeps its damaged copy until that is deleted too.\n");
+               "and run `tercet scrub`. If you still have the disk of a lost node, run `tercet-storage --rescue=DIR` on it.\n"
+               "Otherwise restore the file from a snapshot that is not listed, a mirror or a backup, or delete it.\n"
+               "A snapshot or the trash keeps its damaged copy until that is deleted too.\n");
     if (!r->files.n && r->corrupt_chunks && r->complete)
         printf("%" PRIu64 " chunk%s a corrupt replica, but no file depends on it.\n"
                "If `tercet status` keeps reporting corrupt chunks, run `tercet damaged accept --all`.\n",

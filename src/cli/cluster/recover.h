@@ -28,6 +28,9 @@ int recover_list_files(const struct context *c, const char *endpoint, struct ris
 
 /* ---- recover_report.c: the report is the document that --json prints (docs/reference/commands.md) ---- */
 
+#define RESCUE_ADVICE \
+    "If one becomes readable again, mount it on a server of this cluster and run `tercet-storage --rescue=DIR` there,\n" \
+    "where DIR is its data directory. That gives the cluster what it can safely use, and reports the rest.\n"
 #define RECOVER_REPORT "recovery.json"
 
 json_t *recover_report_load(const char *dir); /* NULL: there is none */

@@ -216,8 +216,10 @@ void recover_print_result(const json_t *report, const char *dir)
     if (json_array_size(json_object_get(report, "lost_nodes")))
         printf("%s can be read. Writes wait until the data has %" PRIu64 " replicas on different servers again.\n",
                classes ? "Data with a replica and enough fragments" : "All files", json_u64(report, "write_quorum", 0));
+    if (json_array_size(json_object_get(report, "lost_nodes")))
+        printf("Keep the old disks. " RESCUE_ADVICE);
     if (classes)
-        printf("Keep the old disks, check `tercet damaged`, and run `tercet class resume` once the servers have been replaced.\n");
+        printf("Check `tercet damaged`, and run `tercet class resume` once the servers have been replaced.\n");
     printf("Add a new server for each lost one with `tercet join`, and follow the rebuild with `tercet status`.\n");
     if (json_array_size(json_object_get(json_object_get(report, "metadata"), "abandoned")) &&
         !json_array_size(json_object_get(report, "lost_nodes")))

@@ -334,8 +334,8 @@ static void answer_gone(struct meta_server *s, const struct request *q)
         snprintf(why, sizeof(why), GONE ". Do NOT empty the directory: %llu %s groups have no quorum, and it may hold the only "
                  "replica of their data. Start the other storage nodes", (unsigned long long)stuck, c->kinds);
     else
-        snprintf(why, sizeof(why), GONE "; every %s group has a quorum without it. To return the node to service, move the files "
-                 "out of its data directory", c->kinds);
+        snprintf(why, sizeof(why), GONE "; every %s group has a quorum without it. Unless data was lost with the node, you can "
+                 "move the files out of its data directory to return it to service", c->kinds);
     res.why = wire_str_of(why);
     server_reply(s, q->peer, q->id, q->type, 0, &store_register_res_schema, &res);
 }
