@@ -72,6 +72,8 @@ START_TEST(corruption_never_changes_the_kind)
     ck_assert(sim_disk_flip(disk, copies[_i], 9, 1));
     ck_assert_uint_eq(restart(DISK_HDD), DISK_SSD);
     ck_assert(sim_disk_flip(disk, copies[!_i], 9, 1));
+    ck_assert_uint_eq(restart(DISK_HDD), DISK_SSD);
+    ck_assert(sim_disk_flip(disk, copies[0], 9, 1) && sim_disk_flip(disk, copies[1], 9, 1));
     ck_assert_uint_eq(restart(DISK_HDD), DISK_ANY);
     ck_assert_int_eq(set_kind(w->leader.stores[1], DISK_SSD), 0);
     ck_assert_uint_eq(reported(), DISK_SSD);

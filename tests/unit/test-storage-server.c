@@ -299,8 +299,7 @@ START_TEST(mounted_meanwhile)
     durable_init(&d, sim_disk_vfs(sim_node_disk(w->s[4])), "d", "identity");
     ck_assert_int_eq(durable_load(&d, &b), 0);
     b->data[24] ^= 1; /* of the store's id */
-    for (int copies = 0; copies < 2; copies++)
-        ck_assert_int_eq(durable_save(&d, slice_of(b->data, b->len)), 0);
+    ck_assert_int_eq(durable_save(&d, slice_of(b->data, b->len)), 0);
     world_run(w, 2000);
     ck_assert(w->fatal[4]);
     ck_assert_int_eq(durable_load(&d, &now), 0);
@@ -618,6 +617,30 @@ START_TEST(record_after_failed_sync)
 }
 END_TEST
 
+/* The loss of either copy brings back no earlier identity or map, and neither does that of the other after the next start. */
+START_TEST(either_copy_is_current)
+{
+    static const char *const copies[][2] = {{"d/identity.0", "d/identity.1"}, {"d/map.0", "d/map.1"}};
+    struct world *w = world_new(13, 3);
+    struct storage_status before, after;
+
+    for (int round = 0; round < 4; round++) {
+        world_place(w, (int[]){1, 2, 3, 0}, NULL);
+        storage_server_status(w->server[1], &before);
+        for (int k = 0; k < 2; k++) {
+            world_kill(w, 1);
+            ck_assert(sim_disk_flip(sim_node_disk(w->s[1]), copies[_i][(round + k) % 2], 30, 1));
+            world_start(w, 1);
+            storage_server_status(w->server[1], &after);
+            ck_assert(after.store == before.store && after.start == before.start && after.map_epoch == before.map_epoch);
+        }
+        world_run(w, 1000);
+        ck_assert(!w->fatal[1]);
+    }
+    world_free(w);
+}
+END_TEST
+
 /* The journal cannot be written: the store ends, and says so for ever, a power loss at that moment or not. */
 START_TEST(failing_through_power_loss)
 {
@@ -872,6 +895,7 @@ int main(void)
     tcase_add_test(t, failing_through_power_loss);
     tcase_add_loop_test(t, errors_at_the_start, 0, 3);
     tcase_add_test(t, record_after_failed_sync);
+    tcase_add_loop_test(t, either_copy_is_current, 0, 2);
     tcase_add_loop_test(t, aside_interrupted, 0, 2 * WAYS);
     tcase_add_test(t, disk_hangs);
     tcase_add_test(t, beats_during_slow_lookups);

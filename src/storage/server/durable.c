@@ -5,6 +5,7 @@
 #include <xxhash.h>
 
 #include "common/base/le.h"
+#include "common/base/log.h"
 #include "common/env/vfs_tree.h"
 
 #define DURABLE_MAGIC UINT32_C(0x46444354) /* "TCDF" */
@@ -71,44 +72,8 @@ static int settle(struct durable *d, int i)
     return r;
 }
 
-static int load(struct durable *d, bool peek, struct buf **ret_buf)
-{
-    struct buf *b[2] = {NULL, NULL};
-    uint64_t count[2] = {0, 0};
-    int r[2], best;
-
-    for (int i = 0; i < 2; i++) {
-        r[i] = load_copy(d, i, &count[i], &b[i]);
-        if (r[i] == -TC_E_VERSION || (r[i] < 0 && r[i] != -TC_E_NOENT && r[i] != -TC_E_DAMAGED)) {
-            buf_unref(b[0]);
-            return r[i];
-        }
-    }
-    if (r[0] < 0 && r[1] < 0) /* one alone that does not check: the first ever, torn; nobody was answered under it */
-        return r[0] == -TC_E_NOENT || r[1] == -TC_E_NOENT ? -TC_E_NOENT : -TC_E_DAMAGED;
-    best = r[1] == 0 && (r[0] < 0 || count[1] > count[0]);
-    buf_unref(b[!best]);
-    r[best] = peek ? 0 : settle(d, best);
-    if (r[best] < 0) {
-        buf_unref(b[best]);
-        return r[best];
-    }
-    d->count = count[best];
-    *ret_buf = b[best];
-    return 0;
-}
-
-int durable_load(struct durable *d, struct buf **ret_buf)
-{
-    return load(d, false, ret_buf);
-}
-
-int durable_peek(struct durable *d, struct buf **ret_buf)
-{
-    return load(d, true, ret_buf);
-}
-
-int durable_save(struct durable *d, struct slice bytes)
+/* Writes the copy that is not the newest. */
+static int save_copy(struct durable *d, struct slice bytes)
 {
     char *path = tc_asprintf("%s/%s.%d", d->dir, d->name, (int)((d->count + 1) % 2));
     size_t size = HEAD + bytes.len + 8;
@@ -129,13 +94,81 @@ int durable_save(struct durable *d, struct slice bytes)
     if (r == 0)
         r = vfs_sync(f);
     vfs_close(f);
-    if (r == 0 && !d->made)
-        r = vfs_sync_dir(d->vfs, d->dir);
-    if (r == 0) {
-        d->made = d->count > 0; /* both names by now */
-        d->count++;
-    }
+    d->count += r == 0;
     free(p);
     free(path);
     return r;
+}
+
+static int sync_names(struct durable *d)
+{
+    int r = d->made ? 0 : vfs_sync_dir(d->vfs, d->dir);
+
+    d->made = r == 0;
+    return r;
+}
+
+/* The other copy is older after a crash, and also if release 0.4.0 or an earlier one has written it. */
+static int repair(struct durable *d, const struct buf *newest, const struct buf *other)
+{
+    struct slice bytes = slice_of(newest->data, newest->len);
+    int r;
+
+    if (other && slice_cmp(bytes, slice_of(other->data, other->len)) == 0)
+        return 0;
+    if (!other)
+        LOG_WARN("storage", "one of two copies of a file is missing or corrupt; restoring it from the other", "dir=%s file=%s", d->dir,
+                 d->name);
+    d->made = false;
+    r = save_copy(d, bytes);
+    return r < 0 ? r : sync_names(d);
+}
+
+static int load(struct durable *d, bool peek, struct buf **ret_buf)
+{
+    struct buf *b[2] = {NULL, NULL};
+    uint64_t count[2] = {0, 0};
+    int r[2], best, err = 0;
+
+    for (int i = 0; i < 2; i++) {
+        r[i] = load_copy(d, i, &count[i], &b[i]);
+        if (r[i] == -TC_E_VERSION || (r[i] < 0 && r[i] != -TC_E_NOENT && r[i] != -TC_E_DAMAGED)) {
+            buf_unref(b[0]);
+            return r[i];
+        }
+    }
+    if (r[0] < 0 && r[1] < 0) /* one alone that does not check: the first ever, torn; nobody was answered under it */
+        return r[0] == -TC_E_NOENT || r[1] == -TC_E_NOENT ? -TC_E_NOENT : -TC_E_DAMAGED;
+    best = r[1] == 0 && (r[0] < 0 || count[1] > count[0]);
+    d->count = count[best] + (count[best] % 2 != (uint64_t)best); /* Somebody may have copied one file over the other. */
+    if (!peek)
+        err = settle(d, best);
+    if (!peek && err == 0)
+        err = repair(d, b[best], b[!best]);
+    buf_unref(b[!best]);
+    if (err < 0) {
+        buf_unref(b[best]);
+        return err;
+    }
+    *ret_buf = b[best];
+    return 0;
+}
+
+int durable_load(struct durable *d, struct buf **ret_buf)
+{
+    return load(d, false, ret_buf);
+}
+
+int durable_peek(struct durable *d, struct buf **ret_buf)
+{
+    return load(d, true, ret_buf);
+}
+
+int durable_save(struct durable *d, struct slice bytes)
+{
+    int r = save_copy(d, bytes);
+
+    if (r == 0)
+        r = save_copy(d, bytes);
+    return r < 0 ? r : sync_names(d);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A small thing kept durably in two copies, written in turn, so that a crash while one is written leaves the
- * other: the identity of a store's directory, the cluster map it serves from.
+ * A small record in two files, such as a node's identity or its cluster map. Every save writes both, one after the other. A crash while one
+ * is written leaves the other, and either of them alone has everything that was acknowledged, so the loss of one costs nothing.
  */
 #pragma once
 
@@ -17,8 +17,9 @@ struct durable {
 
 void durable_init(struct durable *d, struct vfs *vfs, const char *dir, const char *name);
 void durable_fini(struct durable *d);
-/* The newest copy that checks. NOENT: none was ever finished. DAMAGED: two copies, and none checks.
- * VERSION: written by a newer program. Blocking. Returns: caller drops with buf_unref(). */
+/* Returns the newest copy that checks, and repairs the other from it.
+ * NOENT: none was ever finished. DAMAGED: two copies, and none checks. VERSION: written by a newer program.
+ * Blocking. Returns: caller drops with buf_unref(). */
 TC_MUST_CHECK int durable_load(struct durable *d, struct buf **ret_buf);
 /* The same without writing anything, for a reader that does not own the directory. */
 TC_MUST_CHECK int durable_peek(struct durable *d, struct buf **ret_buf);

@@ -12,13 +12,11 @@ static bool is_known(uint32_t kind)
     return kind == DISK_SSD || kind == DISK_HDD;
 }
 
-/* This writes both copies, so that the corruption of one does not bring back an earlier kind. */
 static int record(struct storage_server *s, uint32_t kind)
 {
     const uint8_t byte = (uint8_t)kind;
-    const int r = durable_save(&s->kind.file, slice_of(&byte, 1));
 
-    return r < 0 ? r : durable_save(&s->kind.file, slice_of(&byte, 1));
+    return durable_save(&s->kind.file, slice_of(&byte, 1));
 }
 
 void disk_kind_open(struct storage_server *s)

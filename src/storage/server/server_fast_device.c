@@ -5,7 +5,7 @@
  * configuration names. If that fails, a node with data continues with the old place, and a new node does not start.
  *
  * The token that pairs the two devices is renewed at every start and stop (storage_server_stop()), and every 5 s while the journal is being
- * written. A renewal costs one flush of the data disk, for which no request waits, and a failure stops the node. After startup, only the
+ * written. A renewal costs two flushes of the data disk, for which no request waits, and a failure stops the node. After startup, only the
  * serial background queue that saves the identity file (server_save_identity()) may use the pair, `halves`.
  *
  * Every 5 s the device is also surveyed for other nodes that share it, and for what this node's replaced data directories have left.

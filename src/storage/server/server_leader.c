@@ -75,8 +75,7 @@ static int identity_make(struct storage_server *s)
     while (!s->id.store)
         s->id.store = env_random(s->env);
     s->empty = true;
-    r = identity_save(&s->id_file, &s->id);
-    return r < 0 ? r : identity_save(&s->id_file, &s->id); /* both copies, before the first chunk */
+    return identity_save(&s->id_file, &s->id);
 }
 
 int identity_load(struct storage_server *s)
