@@ -321,20 +321,56 @@ static bool has_name(struct world *w, const char *dir, const char *name)
     return vfs_list(sim_disk_vfs(sim_node_disk(w->s[1])), dir, see_name, (void *)(uintptr_t)name) == 1;
 }
 
-/* What a running store found damaged is put aside at the next start, behind a loss of power too. */
+/* An outdated copy serves nothing once it has been recognized, and keeps its files until the leader admits its replacement. */
 START_TEST(mark_through_power_loss)
 {
     struct world *w = world_new(9, 3);
+    uint64_t store = w->leader.stores[1];
+    struct storage_status status;
 
     world_kill(w, 1);
-    w->leader.starts[1] += 5; /* an old copy: damaged, as much as can be */
+    w->leader.starts[1] += 5;
+    w->leader.refuses_empty = true;
     world_start(w, 1);
+    world_run(w, 2000);
+    ck_assert(w->fatal[1]);
+    for (int starts = 0; starts < 2; starts++) {
+        world_kill(w, 1);
+        sim_disk_power_loss(sim_node_disk(w->s[1]), SIM_LOSS_ALL);
+        world_start(w, 1);
+        storage_server_status(w->server[1], &status);
+        ck_assert(status.store != store && status.map_epoch == 0);
+        world_run(w, 2000);
+        ck_assert(!w->fatal[1] && has_name(w, "d", "journal") && !has_name(w, "d", "damaged") && !has_name(w, "d", "damaged-1"));
+    }
+    w->leader.refuses_empty = false;
     world_run(w, 2000);
     ck_assert(w->fatal[1]);
     world_kill(w, 1);
     sim_disk_power_loss(sim_node_disk(w->s[1]), SIM_LOSS_ALL);
     world_start(w, 1);
-    ck_assert(has_name(w, "d", "damaged-1"));
+    ck_assert(has_name(w, "d/damaged-1", "journal") && !has_name(w, "d", "outdated"));
+    world_free(w);
+}
+END_TEST
+
+/* The right disk is mounted over an outdated copy just before the leader's verdict, or before it admits the replacement. */
+START_TEST(marks_spare_a_disk_that_was_mounted_meanwhile)
+{
+    struct world *w = world_new(14, 3);
+    struct vfs *vfs = sim_disk_vfs(sim_node_disk(w->s[1]));
+
+    world_kill(w, 1);
+    w->leader.starts[1] += 5;
+    world_start(w, 1);
+    if (_i) {
+        world_run(w, 2000);
+        world_kill(w, 1);
+        world_start(w, 1);
+    }
+    ck_assert(vfs_rename(vfs, "d", "hidden") == 0 && vfs_mkdir(vfs, "d") == 0);
+    world_run(w, 2000);
+    ck_assert(w->fatal[1] && !has_name(w, "d", "outdated") && !has_name(w, "d", "damaged"));
     world_free(w);
 }
 END_TEST
@@ -892,6 +928,7 @@ int main(void)
     tcase_add_test(t, mounted_meanwhile);
     tcase_add_test(t, aside_through_power_loss);
     tcase_add_test(t, mark_through_power_loss);
+    tcase_add_loop_test(t, marks_spare_a_disk_that_was_mounted_meanwhile, 0, 2);
     tcase_add_test(t, failing_through_power_loss);
     tcase_add_loop_test(t, errors_at_the_start, 0, 3);
     tcase_add_test(t, record_after_failed_sync);

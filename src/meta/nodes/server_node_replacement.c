@@ -219,8 +219,8 @@ static void what_text(const struct newcomer *c, char out[TEXT_MAX])
     else
         snprintf(held, sizeof(held), "%llu %s groups", (unsigned long long)c->groups, c->kinds);
     if (c->corrupt)
-        snprintf(out, TEXT_MAX, "storage node %u cannot serve its %s, because the journal or the index in %s is corrupt; its files are "
-                 "unchanged", c->node, held, c->dir);
+        snprintf(out, TEXT_MAX, "storage node %u cannot serve its %s, because the journal or the index in %s is corrupt or outdated; its "
+                 "files are unchanged", c->node, held, c->dir);
     else
         snprintf(out, TEXT_MAX, "storage node %u started with an empty data directory%s%s, but previously held %s", c->node,
                  c->dir[0] ? " " : "", c->dir, held);

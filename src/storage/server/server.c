@@ -463,8 +463,10 @@ static int open_store(struct storage_server *s)
 
 static int open_files(struct storage_server *s)
 {
-    int r = identity_load(s);
+    int r = outdated_check(s);
 
+    if (r == 0)
+        r = identity_load(s);
     if (r == 0)
         r = fast_open(s);
     if (r == 0)

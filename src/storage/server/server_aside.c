@@ -10,6 +10,9 @@
  *   `damaged` (a mark, holds N) is written ─► names are moved to damaged-N/ ─► the mark goes
  *
  * Whatever interrupts it, the next start finds the mark and goes on. No file is read before that.
+ *
+ * A directory that the leader has found to be an outdated copy takes the same way. Its files would open, and a node serves before it has
+ * registered, so the file `outdated` keeps every later start on standby.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,6 +24,8 @@
 #define ASIDE_MAX 4 /* damaged so often, something is wrong with the machine */
 #define MARK DAMAGED_MARK
 #define STANDBY "standby"
+#define OUTDATED "outdated"
+#define OUTDATED_TEXT "This directory is an outdated copy. The node does not serve from it while this file exists.\n"
 
 /* The files that describe the disk itself stay. */
 static bool goes(const void *arg TC_UNUSED, const char *name)
@@ -89,6 +94,13 @@ int standby_remove(struct storage_server *s)
     return r;
 }
 
+int outdated_check(struct storage_server *s)
+{
+    int r = vfs_has_name(s->vfs, s->dir, OUTDATED);
+
+    return r > 0 ? -TC_E_DAMAGED : r;
+}
+
 int standby_prepare(struct storage_server *s)
 {
     uint64_t last = 0;
@@ -97,8 +109,12 @@ int standby_prepare(struct storage_server *s)
 
     if (r < 0 || n_aside >= ASIDE_MAX)
         return r < 0 ? r : refuse_another(s);
-    LOG_ERR("storage", "the journal or the index is corrupt, and it is not known what was lost; the files stay in place until the other "
-            "replicas are known to be enough", "node=%u dir=%s", s->cfg.node, s->dir);
+    if (outdated_check(s) == -TC_E_DAMAGED)
+        LOG_ERR("storage", "the data directory is an outdated copy; mount the disk that was in use last. Otherwise the files stay in place "
+                "until the other replicas are known to be enough", "node=%u dir=%s", s->cfg.node, s->dir);
+    else
+        LOG_ERR("storage", "the journal or the index is corrupt, and it is not known what was lost; the files stay in place until the "
+                "other replicas are known to be enough", "node=%u dir=%s", s->cfg.node, s->dir);
     s->standby = tc_asprintf("%s/" STANDBY, s->dir);
     s->fast = (struct fast_device){0};
     durable_fini(&s->id_file);
@@ -142,7 +158,7 @@ int aside_put(struct storage_server *s, bool damaged)
     if (r < 0) {
         LOG_ERR("storage", "cannot quarantine corrupt files", "dir=%s err=%s", s->dir, tc_error_name(r));
     } else {
-        LOG_ERR("storage", "the index or journal was corrupt; all files were quarantined, and the node starts empty to be rebuilt",
+        LOG_ERR("storage", "the files were corrupt or outdated; all files were quarantined, and the node starts empty to be rebuilt",
                 "node=%u files=%s", s->cfg.node, to);
     }
 out:
@@ -152,13 +168,35 @@ out:
     return r;
 }
 
+/* Marks are written by their paths, and must not reach another disk. Files that have merely been unmounted look corrupt too. */
+static bool restarts_instead(struct storage_server *s)
+{
+    struct identity id;
+    int r = identity_peek(s->vfs, s->id_file.dir, &id);
+    bool other = r == -TC_E_NOENT || (r == 0 && (id.store != s->id.store || id.start != s->id.start)) || fast_mismatched(s);
+
+    if (other)
+        server_fatal(s, -TC_E_AGAIN, SERVER_DIR_OTHER);
+    return other;
+}
+
 void server_damaged(struct storage_server *s, const char *why)
 {
-    if (fast_mismatched(s)) { /* Files that have merely been unmounted look corrupt too. */
-        server_fatal(s, -TC_E_AGAIN, SERVER_DIR_OTHER);
+    if (restarts_instead(s))
         return;
-    }
     if (!s->fatal_told && mark_write(s, 0) < 0) /* then the next start sees for itself, or the next scrub */
         LOG_WARN("storage", "cannot write the corruption marker", "dir=%s", s->dir);
     server_fatal(s, -TC_E_DAMAGED, why);
+}
+
+void server_outdated(struct storage_server *s)
+{
+    int r;
+
+    if (restarts_instead(s))
+        return;
+    r = vfs_write_text(s->vfs, s->id_file.dir, OUTDATED, OUTDATED_TEXT);
+    if (r == 0)
+        r = vfs_sync_dir(s->vfs, s->id_file.dir);
+    server_fatal(s, r < 0 ? r : -TC_E_AGAIN, "the data directory is an outdated copy");
 }

@@ -298,6 +298,9 @@ TC_MUST_CHECK int aside_put(struct storage_server *s, bool damaged);
 /* Leaves the corrupt files in place, and makes the directory s->standby for the identity and the chunk store. */
 TC_MUST_CHECK int standby_prepare(struct storage_server *s);
 TC_MUST_CHECK int standby_remove(struct storage_server *s);
+/* Marks the directory as an outdated copy, and restarts the node. outdated_check() then returns DAMAGED. */
+void server_outdated(struct storage_server *s);
+TC_MUST_CHECK int outdated_check(struct storage_server *s);
 
 /* server_backup.c */
 void backups_open(struct storage_server *s); /* blocking */

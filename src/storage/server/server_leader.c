@@ -475,7 +475,7 @@ static void register_reply(struct storage_server *s, const struct store_register
         return;
     }
     if (res->rolled_back) {
-        server_damaged(s, "the data directory is an outdated copy; the node will be rebuilt");
+        server_outdated(s);
         return;
     }
     if (s->standby) {
