@@ -576,6 +576,37 @@ START_TEST(aside_interrupted)
 }
 END_TEST
 
+/* A disk is mounted over a running node, which gets a new map before it notices. The disk is empty, or belongs to another node. */
+START_TEST(map_spares_a_disk_that_was_mounted_meanwhile)
+{
+    static const char *const paths[] = {"d/identity.0", "d/identity.1", "d/map.0", "d/map.1", "d/joined.0", "d/joined.1"};
+
+    for (uint64_t ms = 0; ms < 1000; ms += 250) {
+        struct world *w = world_new(15, 3);
+        struct sim_disk *d = sim_node_disk(w->s[1]);
+        struct vfs *vfs = sim_disk_vfs(d);
+        struct text before[ARRAY_SIZE(paths)];
+
+        world_run(w, ms);
+        ck_assert(vfs_rename(vfs, "d", "hidden") == 0 && vfs_mkdir(vfs, "d") == 0);
+        for (size_t i = 0; _i && i < ARRAY_SIZE(paths); i++) {
+            struct vfs_file *f;
+
+            before[i] = text_of(sim_node_disk(w->s[2]), paths[i]);
+            ck_assert_int_eq(vfs_open(vfs, paths[i], VFS_RDWR | VFS_CREATE, &f), 0);
+            ck_assert_int_eq(vfs_pwrite(f, before[i].bytes, (size_t)before[i].n, 0), 0);
+            vfs_close(f);
+        }
+        fake_leader_place(&w->leader, (int[]){2, 3, 0}, NULL);
+        world_run(w, 2000);
+        ck_assert(w->fatal[1]);
+        for (size_t i = 0; i < ARRAY_SIZE(paths); i++)
+            ck_assert_msg(_i ? same_text(d, paths[i], &before[i], false) : text_of(d, paths[i]).n < 0, "%s was written", paths[i]);
+        world_free(w);
+    }
+}
+END_TEST
+
 static void revive(struct world *w)
 {
     struct sim_disk *d = sim_node_disk(w->s[1]);
@@ -928,6 +959,7 @@ int main(void)
     tcase_add_test(t, mounted_meanwhile);
     tcase_add_test(t, aside_through_power_loss);
     tcase_add_test(t, mark_through_power_loss);
+    tcase_add_loop_test(t, map_spares_a_disk_that_was_mounted_meanwhile, 0, 2);
     tcase_add_loop_test(t, marks_spare_a_disk_that_was_mounted_meanwhile, 0, 2);
     tcase_add_test(t, failing_through_power_loss);
     tcase_add_loop_test(t, errors_at_the_start, 0, 3);

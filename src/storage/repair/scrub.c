@@ -660,6 +660,7 @@ void scrub_open(struct storage_server *s)
     c->timer.fn = tick;
     env_queue_init(s->env, &c->walk.checks, true);
     durable_init(&c->file, s->vfs, s->dir, "scrub");
+    identity_guard(&c->file, s->id.store);
     load(c);
     s->scrub = c;
     env_timer_set(s->env, &c->timer, env_now(s->env) + IDLE_NS);

@@ -72,7 +72,12 @@ static int settle(struct durable *d, int i)
     return r;
 }
 
-/* Writes the copy that is not the newest. */
+static bool is_displaced(const struct durable *d)
+{
+    return d->is_home && !d->is_home(d);
+}
+
+/* Writes the copy that is not the newest. An open file stays on its disk, so the check after the open leaves no race with a mount. */
 static int save_copy(struct durable *d, struct slice bytes)
 {
     char *path = tc_asprintf("%s/%s.%d", d->dir, d->name, (int)((d->count + 1) % 2));
@@ -86,7 +91,11 @@ static int save_copy(struct durable *d, struct slice bytes)
     put64(p + 16, bytes.len);
     memcpy(p + HEAD, bytes.data, bytes.len);
     put64(p + size - 8, XXH3_64bits(p, size - 8));
-    r = vfs_open(d->vfs, path, VFS_RDWR | VFS_CREATE, &f);
+    r = vfs_open(d->vfs, path, VFS_RDWR, &f);
+    if (r == -TC_E_NOENT)
+        r = is_displaced(d) ? -TC_E_AGAIN : vfs_open(d->vfs, path, VFS_RDWR | VFS_CREATE, &f);
+    if (r == 0 && is_displaced(d))
+        r = -TC_E_AGAIN;
     if (r == 0)
         r = vfs_pwrite(f, p, size, 0);
     if (r == 0)

@@ -13,6 +13,9 @@ struct durable {
     char *dir, *name;  /* files DIR/NAME.0 and DIR/NAME.1 */
     uint64_t count;    /* of the newest copy */
     bool made;         /* the names are durable */
+    /* If this is set, a save fails with AGAIN unless it returns true (identity_guard()). */
+    bool (*is_home)(const struct durable *d);
+    uint64_t owner;
 };
 
 void durable_init(struct durable *d, struct vfs *vfs, const char *dir, const char *name);

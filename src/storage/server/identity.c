@@ -63,3 +63,18 @@ int identity_save(struct durable *file, const struct identity *id)
     memcpy(p + AT_LEFTOVER, id->leftover.dir, PLACE_BYTES);
     return durable_save(file, slice_of(p, id->counter ? BYTES : AT_COUNTER));
 }
+
+/* An identity that cannot be read is no evidence of another disk. */
+static bool is_home(const struct durable *file)
+{
+    struct identity id;
+    int r = identity_peek(file->vfs, file->dir, &id);
+
+    return r == 0 ? id.store == file->owner : r != -TC_E_NOENT;
+}
+
+void identity_guard(struct durable *file, uint64_t store)
+{
+    file->is_home = is_home;
+    file->owner = store;
+}

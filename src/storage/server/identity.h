@@ -34,3 +34,5 @@ TC_MUST_CHECK int identity_decode(const struct buf *b, struct identity *ret);
 /* Reads the file in @dir without writing anything. Blocking. Errors: as above, and those of durable_peek(). */
 TC_MUST_CHECK int identity_peek(struct vfs *vfs, const char *dir, struct identity *ret);
 TC_MUST_CHECK int identity_save(struct durable *file, const struct identity *id);
+/* Keeps @file from being written once its directory is not that of @store, as when another disk has been mounted over it. */
+void identity_guard(struct durable *file, uint64_t store);

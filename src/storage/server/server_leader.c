@@ -39,7 +39,7 @@ static int see_name(void *arg, const char *name)
     return 0;
 }
 
-/* A node saves its map by path, so a disk that was mounted over it while it was running can have a map and nothing else. */
+/* Release 0.4.0 could save its map on an empty disk that had just been mounted over it. */
 static int remove_stray_map(struct storage_server *s)
 {
     static const char *const names[] = {"map.0", "map.1", "joined.0", "joined.1"};
@@ -95,6 +95,9 @@ int identity_load(struct storage_server *s)
     else if (r < 0)
         LOG_ERR("storage", "cannot read the identity file in the data directory", "dir=%s err=%s", s->dir, tc_error_name(r));
     s->cluster_tag = map_cluster_tag(s->id.cluster);
+    identity_guard(&s->id_file, s->id.store);
+    identity_guard(&s->map_file, s->id.store);
+    identity_guard(&s->joined_file, s->id.store);
     return r;
 }
 
@@ -165,7 +168,7 @@ static void map_job_done(struct env_job *j)
 
     s->busy--;
     if (s->map_save_status < 0) {
-        server_fatal(s, s->map_save_status, "cannot save the cluster map");
+        server_fatal(s, s->map_save_status, s->map_save_status == -TC_E_AGAIN ? SERVER_DIR_OTHER : "cannot save the cluster map");
         return;
     }
     s->map_link = 0;

@@ -476,6 +476,7 @@ void fragment_repair_open(struct storage_server *s)
     *r = (struct fragment_repair){.s = s, .idle = true};
     s->stripes->repair = r;
     durable_init(&r->file, s->vfs, s->dir, "holder");
+    identity_guard(&r->file, s->id.store);
     if (s->map && s->map->classes)
         load(r);
 }
