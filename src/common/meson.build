@@ -88,7 +88,7 @@ common_sources = files(
   'wire/wire_print.c',
 )
 common_sources += client_only ? files('store/kv_no_rocks.c') : files('env/subprocess.c', 'store/kv_rocks.c', 'store/kv_rocks_source.c',
-  'store/kv_tombstones.c')
+  'store/kv_rocks_files.c', 'store/kv_tombstones.c')
 
 # The installed programs link build_lib, which names the commit. Test programs fall back to the definitions in common_lib, which
 # do not: a new commit neither relinks them nor changes the run of a simulator seed.

@@ -14,6 +14,7 @@
 #include <xxhash.h>
 
 #include "common/base/log.h"
+#include "common/env/vfs_tree.h"
 #include "common/store/kv.h"
 #include "unit/wire-gen.h"
 
@@ -446,21 +447,58 @@ START_TEST(rocks_errors)
     put_one(kv);
     ck_assert_int_eq(kv_flush(kv), 0);
     kv_close(kv);
-    change_byte(dir, "FORMAT", 10);
+    ck_assert_int_eq(vfs_write_text(vfs_posix(), dir, "FORMAT", "tercet kv 2\n"), 0);
     ck_assert_int_eq(store_open(true, dir, &kv), -TC_E_VERSION);
-    change_byte(dir, "FORMAT", 10);
-    change_byte(dir, "FORMAT", 0);
-    ck_assert_int_eq(store_open(true, dir, &kv), -TC_E_DAMAGED);
-    change_byte(dir, "FORMAT", 0);
-    change_byte(dir, "CURRENT", 0);
-    ck_assert_int_eq(store_open(true, dir, &kv), -TC_E_DAMAGED);
-    change_byte(dir, "CURRENT", 0);
-    ck_assert_int_eq(unlink(name), 0);
-    ck_assert_int_eq(store_open(true, dir, &kv), -TC_E_DAMAGED);
     free(name);
     ck_assert_int_eq(kv_destroy_rocks(dir), 0);
     ck_assert_int_eq(store_open(true, dir, &kv), 0);
     kv_close(kv);
+    ck_assert_int_eq(kv_destroy_rocks(dir), 0);
+    dir_remove(dir);
+}
+END_TEST
+
+static void expect_tables(const char *dir)
+{
+    struct kv_iter *it;
+    struct kv *kv;
+
+    ck_assert_int_eq(store_open(true, dir, &kv), 0);
+    it = kv_iter_new(kv, NULL, slice_of("", 0), slice_of("\xff", 1));
+    ck_assert(kv_iter_valid(it));
+    kv_iter_free(it);
+    kv_close(kv);
+}
+
+/* No flipped bit in FORMAT or CURRENT, and no loss of either, costs the database. */
+START_TEST(rocks_small_files)
+{
+    const char *name = _i ? "CURRENT" : "FORMAT";
+    char dir[64], *path;
+    struct vfs_file *f;
+    struct kv *kv;
+
+    dir_make(dir, sizeof dir);
+    path = tc_asprintf("%s/%s", dir, name);
+    ck_assert_int_eq(store_open(true, dir, &kv), 0);
+    put_one(kv);
+    ck_assert_int_eq(kv_flush(kv), 0);
+    kv_close(kv);
+    for (unsigned bit = 9 * 8; bit < 12 * 8; bit++) { /* These bytes include the format's number, and part of the manifest's. */
+        uint8_t byte;
+
+        ck_assert_int_eq(vfs_open(vfs_posix(), path, VFS_RDWR, &f), 0);
+        ck_assert_int_eq(vfs_pread(f, &byte, 1, bit / 8), 1);
+        byte ^= (uint8_t)(1U << bit % 8);
+        ck_assert_int_eq(vfs_pwrite(f, &byte, 1, bit / 8), 0);
+        vfs_close(f);
+        expect_tables(dir);
+    }
+    ck_assert_int_eq(truncate(path, 0), 0);
+    expect_tables(dir);
+    ck_assert_int_eq(unlink(path), 0);
+    expect_tables(dir);
+    free(path);
     ck_assert_int_eq(kv_destroy_rocks(dir), 0);
     dir_remove(dir);
 }
@@ -535,6 +573,7 @@ int main(int argc, char **argv)
     tcase_add_test(tc, queue_rocks);
     tcase_add_test(tc, mem_errors);
     tcase_add_test(tc, rocks_errors);
+    tcase_add_loop_test(tc, rocks_small_files, 0, 2);
     suite_add_tcase(s, tc);
     r = srunner_create(s);
     srunner_set_fork_status(r, CK_NOFORK); /* RocksDB's threads do not survive a fork */

@@ -24,6 +24,7 @@
 #include "common/env/vfs_tree.h"
 #include "common/store/space_reserve.h"
 #include "common/store/kv_impl.h"
+#include "common/store/kv_rocks_files.h"
 #include "common/store/kv_tombstones.h"
 
 enum { BUFFERS = 4, CACHE_SHARD_BITS = 4, OPEN_FILES_MAX = 256, ERROR_TEXT_MAX = 200 };
@@ -39,8 +40,6 @@ enum { BUFFERS = 4, CACHE_SHARD_BITS = 4, OPEN_FILES_MAX = 256, ERROR_TEXT_MAX =
 #define SLOWDOWN_SOON 20
 #define COMPACT_FILES 4 /* in level 0, at which RocksDB would begin a compaction */
 #define RECLAIM_ROUNDS 8 /* Each moves the deletions down one level. A snapshot can keep them for ever, hence the limit. */
-#define FORMAT_TEXT "tercet kv "
-#define FORMAT_LINE FORMAT_TEXT "1\n"
 
 enum compaction {
     BY_ITSELF,
@@ -692,52 +691,6 @@ static int set_text_options(rocksdb_options_t **o)
     return 0;
 }
 
-static int see_table(void *arg TC_UNUSED, const char *name)
-{
-    size_t n = strlen(name);
-
-    return n > 4 && strcmp(name + n - 4, ".sst") == 0;
-}
-
-static int format_check(struct vfs_file *f)
-{
-    char text[32] = {0};
-    int64_t n = vfs_pread(f, text, sizeof text - 1, 0);
-
-    if (n < 0)
-        return (int)n;
-    if (strcmp(text, FORMAT_LINE) == 0)
-        return 0;
-    return strncmp(text, FORMAT_TEXT, strlen(FORMAT_TEXT)) == 0 ? -TC_E_VERSION : -TC_E_DAMAGED;
-}
-
-/*
- * Writes FORMAT into a new store, each time until it has a table (of a sync that failed the page cache tells nothing), and
- * checks it in an old one. Its name is not synced: RocksDB syncs the directory whenever it
- * opens, before it writes a table. So power may take it from a store without tables alone, which holds nothing yet.
- */
-static int format_file(struct vfs *vfs, const char *path)
-{
-    int old = vfs_list(vfs, path, see_table, NULL);
-    char *name = tc_asprintf("%s/FORMAT", path);
-    struct vfs_file *f = NULL;
-    int r = old;
-
-    if (r >= 0)
-        r = vfs_open(vfs, name, old ? VFS_RDONLY : VFS_RDWR | VFS_CREATE, &f);
-    free(name);
-    if (r < 0)
-        return old == 1 && r == -TC_E_NOENT ? -TC_E_DAMAGED : r;
-    r = format_check(f);
-    if ((r == 0 || r == -TC_E_DAMAGED) && !old) { /* new, or cut off by a crash before it held anything */
-        r = vfs_pwrite(f, FORMAT_LINE, strlen(FORMAT_LINE), 0);
-        if (r == 0)
-            r = vfs_sync(f);
-    }
-    vfs_close(f);
-    return r;
-}
-
 static int open_db(struct kv_rocks *k, const char *path, const struct kv_options *opt)
 {
     uint64_t cache_bytes = opt && opt->cache_bytes ? opt->cache_bytes : CACHE_BYTES;
@@ -817,7 +770,7 @@ int kv_open_rocks(const char *path, const struct kv_options *opt, struct kv **re
     int r = vfs_make_dir(vfs, path), made;
 
     if (r == 0)
-        r = format_file(vfs, path);
+        r = kv_rocks_prepare(vfs, path);
     if (r < 0)
         return r;
     k = tc_calloc(1, sizeof *k);
