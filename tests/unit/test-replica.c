@@ -552,7 +552,9 @@ static const struct {
 } damages[] = {
     {"meta/state-a", NULL, false}, /* its twin suffices */
     {NULL, "meta/state-b", false},
-    {NULL, "meta/base", true},
+    {NULL, "meta/base", false},
+    {"meta/base", NULL, false},
+    {"meta/base.tmp", "meta/base", true},
     {"both states", NULL, true},
     {"log", NULL, true},
     {"kv", NULL, true},
@@ -597,6 +599,8 @@ START_TEST(damage)
     vfs = sim_disk_vfs(sim_node_disk(m->node));
     if (damages[_i].flip)
         ck_assert(sim_disk_flip(sim_node_disk(m->node), damages[_i].flip, 20, 4));
+    if (!damages[_i].remove)
+        sim_disk_power_loss(sim_node_disk(m->node), SIM_LOSS_ALL);
     else if (strcmp(damages[_i].remove, "both states") == 0)
         ck_assert_int_eq(vfs_unlink(vfs, "meta/state-a") | vfs_unlink(vfs, "meta/state-b"), 0);
     else if (strcmp(damages[_i].remove, "log") == 0)

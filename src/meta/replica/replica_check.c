@@ -35,7 +35,6 @@ static void small_run(struct env_job *job)
     struct check_job *c = container_of(job, struct check_job, job);
     struct vfs *vfs = env_vfs(c->r->env);
     struct replica_state state;
-    struct replica_base base;
     bool one_bad = false;
     int err = replica_state_check(vfs, c->r->dir, &state, &one_bad);
 
@@ -44,7 +43,7 @@ static void small_run(struct env_job *job)
         c->state.seq++;
         c->err = replica_state_write(vfs, c->r->dir, &c->state);
     }
-    err = replica_base_read(vfs, c->r->dir, &base);
+    err = replica_base_check(vfs, c->r->dir);
     if (err == -TC_E_NOENT && c->base.index == 0)
         err = 0; /* not written yet */
     if (err < 0 && c->err == 0) {

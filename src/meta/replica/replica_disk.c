@@ -168,9 +168,15 @@ int replica_state_write(struct vfs *vfs, const char *dir, const struct replica_s
 
 /* -- the base --------------------------------------------------------------------------------- */
 
-int replica_base_read(struct vfs *vfs, const char *dir, struct replica_base *ret)
+/*
+ * The spare copy has the name of the temporary file. Earlier releases rename that whenever they write the record, so they never leave an
+ * outdated copy behind.
+ */
+#define BASE_SPARE "base.tmp"
+
+static int base_read_one(struct vfs *vfs, const char *dir, const char *name, struct replica_base *ret)
 {
-    char *path = tc_asprintf("%s/base", dir);
+    char *path = tc_asprintf("%s/%s", dir, name);
     uint8_t b[BASE_BYTES_MAX];
     int n = read_file(vfs, path, b, sizeof b);
     int err;
@@ -192,10 +198,9 @@ int replica_base_read(struct vfs *vfs, const char *dir, struct replica_base *ret
     return err < 0 ? -TC_E_DAMAGED : 0;
 }
 
-int replica_base_write(struct vfs *vfs, const char *dir, const struct replica_base *base)
+static int base_write_spare(struct vfs *vfs, const char *dir, const struct replica_base *base)
 {
-    char *path = tc_asprintf("%s/base", dir);
-    char *tmp = tc_asprintf("%s/base.tmp", dir);
+    char *path = tc_asprintf("%s/" BASE_SPARE, dir);
     uint8_t b[BASE_BYTES_MAX] = {0};
     size_t len = 40;
     struct vfs_file *f;
@@ -208,20 +213,69 @@ int replica_base_write(struct vfs *vfs, const char *dir, const struct replica_ba
     memcpy(b + 32, &base->term, 8);
     len += raft_config_encode(&base->config, b + len);
     put_sum(b, len);
-    err = vfs_open(vfs, tmp, VFS_RDWR | VFS_CREATE | VFS_TRUNC, &f);
+    err = vfs_open(vfs, path, VFS_RDWR | VFS_CREATE, &f);
     if (err == 0) {
         err = vfs_pwrite(f, b, len + 8, 0);
+        if (err == 0)
+            err = vfs_truncate(f, len + 8);
         if (err == 0)
             err = vfs_sync(f);
         vfs_close(f);
     }
+    free(path);
+    return err;
+}
+
+/* The record is in effect without its spare, so an error here is no error of the caller's. */
+static void base_keep_spare(struct vfs *vfs, const char *dir, const struct replica_base *base)
+{
+    int err = base_write_spare(vfs, dir, base);
+
+    if (err == 0)
+        err = vfs_sync_dir(vfs, dir);
+    if (err < 0)
+        LOG_WARN("raft", "cannot write the spare copy of the Raft log's base record", "dir=%s error=%s", dir, tc_error_name(err));
+}
+
+int replica_base_write(struct vfs *vfs, const char *dir, const struct replica_base *base)
+{
+    char *path = tc_asprintf("%s/base", dir);
+    char *tmp = tc_asprintf("%s/" BASE_SPARE, dir);
+    int err = base_write_spare(vfs, dir, base);
+
     if (err == 0)
         err = vfs_rename(vfs, tmp, path);
     if (err == 0)
         err = vfs_sync_dir(vfs, dir);
+    if (err == 0)
+        base_keep_spare(vfs, dir, base);
     free(path);
     free(tmp);
     return err;
+}
+
+int replica_base_read(struct vfs *vfs, const char *dir, struct replica_base *ret)
+{
+    struct replica_base spare;
+    int err = base_read_one(vfs, dir, "base", ret), err_spare = base_read_one(vfs, dir, BASE_SPARE, &spare);
+
+    if (err == 0 && (err_spare < 0 || spare.kv_gen != ret->kv_gen || spare.log_gen != ret->log_gen || spare.index != ret->index))
+        base_keep_spare(vfs, dir, ret);
+    if (err != -TC_E_NOENT && err != -TC_E_DAMAGED)
+        return err;
+    if (err_spare < 0) /* Without a record, a corrupt spare is a torn first write. */
+        return err_spare == -TC_E_NOENT || err_spare == -TC_E_DAMAGED ? err : err_spare;
+    LOG_WARN("raft", "the Raft log's base record is missing or corrupt; restoring it from its spare copy", "dir=%s", dir);
+    *ret = spare;
+    return replica_base_write(vfs, dir, ret);
+}
+
+int replica_base_check(struct vfs *vfs, const char *dir)
+{
+    struct replica_base base;
+    int err = base_read_one(vfs, dir, "base", &base);
+
+    return err < 0 ? err : base_read_one(vfs, dir, BASE_SPARE, &base) < 0 ? -TC_E_DAMAGED : 0;
 }
 
 /* -- directories ------------------------------------------------------------------------------ */

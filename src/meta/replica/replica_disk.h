@@ -35,7 +35,9 @@ struct replica_base {
     struct raft_config config; /* as of index */
 };
 
-/* NOENT leaves *ret as of a new directory. Errors: NOENT, DAMAGED, VERSION, IO. */
+/* Reads only. NOENT: there is no record. Any other error: one of its two copies is unusable. */
+TC_MUST_CHECK int replica_base_check(struct vfs *vfs, const char *dir);
+/* Repairs either copy from the other. NOENT leaves *ret as of a new directory. Errors: NOENT, DAMAGED, VERSION, IO. */
 TC_MUST_CHECK int replica_base_read(struct vfs *vfs, const char *dir, struct replica_base *ret);
 TC_MUST_CHECK int replica_base_write(struct vfs *vfs, const char *dir,
                                      const struct replica_base *b);
