@@ -406,6 +406,94 @@ START_TEST(doubt_about_one_block)
 }
 END_TEST
 
+static void note_status(void *arg, int status)
+{
+    *(int *)arg = status;
+}
+
+static bool is_idle(void *status)
+{
+    return *(int *)status <= 0;
+}
+
+/* Cuts the power as soon as a later write has been acknowledged, and so before any checkpoint. */
+static void crash_after_a_write(struct life *l)
+{
+    write_one(l, 0, 0, 1, false);
+    stop_store(l, SIM_LOSS_ALL);
+    start_store(l);
+}
+
+static uint32_t blocks_of_kind(struct life *l, uint32_t below, uint8_t kind)
+{
+    struct lone_read r;
+    uint32_t n = 0;
+
+    lone_store_read(&l->at, key_of(1), below, &r);
+    for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++)
+        n += r.item.blocks[b].kind == kind;
+    chunk_read_op_fini(&r.op);
+    return n;
+}
+
+/* A version that was never acknowledged stays forgotten through a crash, although its read error passes. It is live (0), or retained. */
+START_TEST(forgetting_survives_a_crash)
+{
+    struct chunk_block refuted[BLOCKS_PER_CHUNK] = {[3] = {.vepoch = 1, .vseq = 1}};
+    struct life *l = life_new(14);
+    struct chunk_key key = key_of(1);
+    struct wop flying = {0};
+    int status = 1;
+
+    write_one(l, 1, 0, 64, false);
+    rest(l);
+    if (_i) {
+        snapshot(l);
+        write_one(l, 1, 3, 1, true);
+        rest(l);
+    }
+    flip_block(sim_node_disk(l->at.node), "store", 3);
+    ck_assert_uint_eq(unknown_blocks(l, 1, (uint32_t)_i), 1);
+    wop_start(l, &flying, 1, 100, 1, true);
+    ck_assert_int_eq(chunk_store_forget(l->at.cs, &key, refuted, note_status, &status), -TC_E_AGAIN);
+    write_one(l, 0, 0, 1, false);
+    ck_assert_int_eq(chunk_store_forget(l->at.cs, &key, refuted, note_status, &status), 0);
+    sim_disk_fail(sim_node_disk(l->at.node), SIM_DISK_SYNC_DIR, 0, -TC_E_NOSPC); /* The checkpoint fails. */
+    ck_assert(sim_run(l->at.sim, sim_now(l->at.sim) + NS_PER_S, is_idle, &status) && status == 0);
+    stop_store(l, SIM_LOSS_ALL);
+    start_store(l);
+    flip_block(sim_node_disk(l->at.node), "store", 3);
+    ck_assert_uint_eq(blocks_of_kind(l, (uint32_t)_i, RUN_DATA), 63);
+    ck_assert_uint_eq(unknown_blocks(l, 1, (uint32_t)_i), 1);
+    life_free(l);
+}
+END_TEST
+
+/* Holes that a quorum (0) or the file's size (1) has confirmed survive a crash, and the other lost blocks stay unknown. */
+START_TEST(confirmed_holes_survive_a_crash)
+{
+    struct life *l = life_new(15);
+    struct chunk_key key = key_of(1);
+    bool absent[BLOCKS_PER_CHUNK] = {0};
+
+    write_one(l, 1, 0, 64, false);
+    rest(l);
+    stop_store(l, SIM_LOSS_ALL);
+    lose_rows(sim_node_disk(l->at.node), "store");
+    start_store(l);
+    ck_assert_uint_eq(unknown_blocks(l, 1, 0), BLOCKS_PER_CHUNK);
+    memset(absent + 64, true, BLOCKS_PER_CHUNK - 64);
+    sim_disk_fail(sim_node_disk(l->at.node), SIM_DISK_SYNC_DIR, 0, -TC_E_NOSPC);
+    if (_i)
+        chunk_store_clear_beyond(l->at.cs, &key, CHUNK_SIZE + 64 * BLOCK_SIZE, false);
+    else
+        chunk_store_absent(l->at.cs, &key, absent);
+    crash_after_a_write(l);
+    ck_assert_uint_eq(unknown_blocks(l, 1, 0), 64);
+    life_free(l);
+}
+END_TEST
+
 static void ignore_purge(struct chunk_purge_op *op TC_UNUSED, int status TC_UNUSED)
 {
 }
@@ -567,6 +655,8 @@ int main(void)
     tcase_add_loop_test(tc, power_fails_during_a_purge, 0, 12);
     tcase_add_test(tc, each_chunk_has_its_own_hold);
     tcase_add_test(tc, doubt_about_one_block);
+    tcase_add_loop_test(tc, forgetting_survives_a_crash, 0, 2);
+    tcase_add_loop_test(tc, confirmed_holes_survive_a_crash, 0, 2);
     tcase_add_test(tc, replay_into_a_lost_row);
     tcase_add_test(tc, corrupt_block_read_twice);
     tcase_add_test(tc, one_recheck_at_a_time);

@@ -41,49 +41,6 @@ uint32_t chunk_store_unknown(struct chunk_store *cs, const struct chunk_key *key
     return n;
 }
 
-void chunk_store_forget(struct chunk_store *cs, const struct chunk_key *key, const struct chunk_block *refuted)
-{
-    struct chunk *c;
-
-    if (chunk_get(cs, key, false, &c) < 0)
-        return;
-    for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
-        struct block blk = chunk_block_get(c, b);
-
-        if (!refuted[b].vepoch)
-            continue;
-        gaps_confirm_loss(cs, key);
-        if (blk.kind == RUN_UNKNOWN && blk.vepoch == refuted[b].vepoch && blk.vseq == refuted[b].vseq)
-            block_store(cs, c, b, (struct block){.kind = RUN_UNKNOWN});
-        if (c->older)
-            history_forget(cs, c, b, &refuted[b]);
-    }
-    chunk_mark_dirty(cs, c);
-    chunk_store_checkpoint(cs); /* The journal does not record this, and a replay would ignore the older version that follows. */
-    chunk_put(cs, c);
-}
-
-void chunk_store_absent(struct chunk_store *cs, const struct chunk_key *key, const bool *absent)
-{
-    struct chunk *c;
-    bool was_empty, any = false;
-
-    if (chunk_get(cs, key, false, &c) < 0)
-        return;
-    was_empty = chunk_is_empty(c); /* as one that is being written for the first time */
-    for (uint32_t b = 0; b < c->n; b++) {
-        if (!absent[b] || c->blocks[b].kind != RUN_UNKNOWN || c->blocks[b].vepoch)
-            continue;
-        block_clear(cs, c, b);
-        cs->repaired++;
-        any = true;
-    }
-    chunk_changed(cs, c, was_empty);
-    if (any)
-        chunk_store_checkpoint(cs); /* The journal does not record this. */
-    chunk_put(cs, c);
-}
-
 /* ---- index and journal --------------------------------------------------------------------------------------------- */
 
 int chunk_store_check_index(struct chunk_store *cs)

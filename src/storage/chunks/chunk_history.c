@@ -563,21 +563,18 @@ uint32_t history_unknown(struct chunk_store *cs, struct chunk *c)
     return unknown + c->older->doubt;
 }
 
-/* Deletes version @v of block @b if it is corrupt. The history is in doubt until it has the version that this one had replaced. */
-void history_forget(struct chunk_store *cs, struct chunk *c, uint32_t b, const struct chunk_block *v)
+bool history_remove(struct chunk_store *cs, struct chunk *c, uint32_t b, uint64_t vepoch, uint64_t vseq)
 {
-    struct chunk *p = older_get(cs, c, epoch_gen(v->vepoch) + 1, false);
-    struct block blk;
+    struct chunk *p = older_get(cs, c, epoch_gen(vepoch) + 1, false);
+    bool found = p && chunk_block_get(p, b).vepoch == vepoch && chunk_block_get(p, b).vseq == vseq;
 
-    if (!p)
-        return;
-    blk = chunk_block_get(p, b);
-    if (blk.kind == RUN_UNKNOWN && blk.vepoch == v->vepoch && blk.vseq == v->vseq) {
+    if (found) {
         clear(cs, c, p, b);
         chunk_changed(cs, p, false);
-        history_doubt_block(cs, c, b);
     }
-    chunk_put(cs, p);
+    if (p)
+        chunk_put(cs, p);
+    return found;
 }
 
 void chunk_store_compared(struct chunk_store *cs, const struct chunk_key *key)
@@ -589,7 +586,7 @@ void chunk_store_compared(struct chunk_store *cs, const struct chunk_key *key)
     if (c->older && c->older->doubt) {
         doubt_end(c->older);
         chunk_mark_dirty(cs, c);
-        chunk_store_checkpoint(cs); /* The journal does not record this. */
+        chunk_store_checkpoint(cs); /* It is not journaled, because a replay could end the doubt about a later loss. */
     }
     chunk_put(cs, c);
 }

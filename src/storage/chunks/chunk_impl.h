@@ -112,6 +112,7 @@ struct chunk {
     bool holes;         /* Its file may have unused blocks, which the next merge gives back. */
     bool merge_wait;    /* a round waits for direct writes to end */
     bool rechecking;    /* Its suspect blocks, or those of its history, are being read again. */
+    uint32_t writing;   /* accepted writes that have not ended */
     uint32_t direct_n;  /* direct writes under way ... */
     uint64_t direct_bits[4]; /* ... on these blocks */
     uint64_t recheck_at;     /* Its suspect blocks are not read again before this time. */
@@ -483,7 +484,8 @@ void history_drop(struct chunk_store *cs, struct chunk *c, struct slice purge); 
 void history_doubt(struct chunk_store *cs, struct chunk *c); /* of every block and generation */
 void history_lose(struct chunk_store *cs, const struct chunk_key *key); /* a row of an older generation is damaged */
 uint32_t history_unknown(struct chunk_store *cs, struct chunk *c);
-void history_forget(struct chunk_store *cs, struct chunk *c, uint32_t b, const struct chunk_block *v);
+/* Deletes this version of block @b from the history, and returns whether it was there. */
+bool history_remove(struct chunk_store *cs, struct chunk *c, uint32_t b, uint64_t vepoch, uint64_t vseq);
 /* The counter that includes the history chunks of @key that are in memory. Other chunks share it. */
 uint32_t *history_loaded(struct chunk_store *cs, const struct chunk_key *key);
 void history_find(struct chunk_store *cs, struct chunk *c);
@@ -540,6 +542,8 @@ struct rec_item {
 enum { REC_WRITE = 1, REC_TRIM = 2, REC_DROP = 3, REC_FRAGMENT = 4, REC_SEAL = 5 };
 #define REC_HEAD 8
 #define REC_AT_PURGE 4 /* This byte of the head moves the effect of a DROP into the WRITE that follows it (chunk_purge.c). */
+#define REC_AT_ROLE 5  /* This byte of a WRITE's head is an enum rec_role. Earlier releases ignore it. */
+enum rec_role { ROLE_NONE, ROLE_VERDICTS };
 #define REC_ITEM 80
 void rec_put_head(uint8_t *p, uint8_t type, uint16_t n);
 void rec_put_newer(uint8_t *p); /* it has what programs without snapshots would misread */
@@ -564,6 +568,8 @@ int rec_replay(void *arg, uint64_t pos, struct slice rec);
 TC_MUST_CHECK int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len); /* a whole WRITE or SEAL record */
 /* Ends the append of a WRITE, SEAL or FRAGMENT record, and applies it if @status is 0. Returns the result. */
 int rec_write_done(struct chunk_store *cs, const struct journal_req *req, struct iovec record, int status);
+/* Appends a record whose effect is in memory already, and frees it. Unless this returns an error, @done follows if it is not NULL. */
+TC_MUST_CHECK int rec_append_applied(struct chunk_store *cs, uint8_t *record, size_t len, void (*done)(void *arg, int status), void *arg);
 uint32_t record_blocks_max(const struct chunk_store *cs); /* with data, in one WRITE record */
 static inline uint8_t rec_kind(const struct rec_item *it)
 {
@@ -579,6 +585,9 @@ static inline bool rec_repairs(const struct rec_item *it, const struct chunk *c,
 
 /* chunk_lost.c */
 void lost_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it);
+
+/* chunk_verdict.c */
+TC_MUST_CHECK int verdict_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it);
 
 /* chunk_seal.c */
 TC_MUST_CHECK int seal_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it);

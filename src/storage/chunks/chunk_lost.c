@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Records blocks that are lost on every replica, and clears those whose loss no longer matters (PROTOCOL 4.13).
+ * Records blocks that are lost on every replica (PROTOCOL 4.13).
  *
  * The record is an ordinary WRITE whose items have the flag `lost` and claim that their data is in the chunk's file, with the checksum 0.
  * An earlier release ignores the flag, and finds the blocks corrupt when it reads them. A block whose version is lost has the version
@@ -11,11 +11,6 @@
 
 #include "storage/chunks/chunk_doubt.h"
 #include "storage/chunks/chunk_salvage.h"
-
-static bool is_bare(const struct block *blk)
-{
-    return blk->kind == RUN_UNKNOWN && !blk->vepoch;
-}
 
 void lost_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it)
 {
@@ -107,26 +102,4 @@ int chunk_store_record_lost(struct chunk_store *cs, struct chunk_lost_op *op)
     if (r < 0)
         free(TAKE(op->iov.iov_base));
     return r;
-}
-
-void chunk_store_clear_beyond(struct chunk_store *cs, const struct chunk_key *key, uint64_t size, bool retained)
-{
-    uint64_t start = (uint64_t)key->index * CHUNK_SIZE;
-    bool any = false;
-    struct chunk *c;
-
-    if (chunk_get(cs, key, false, &c) < 0)
-        return;
-    for (uint32_t b = 0; b < c->n; b++) {
-        if (start + (uint64_t)b * BLOCK_SIZE < size || !is_bare(&c->blocks[b]))
-            continue;
-        if (retained)
-            history_doubt_block(cs, c, b);
-        block_clear(cs, c, b);
-        cs->repaired++;
-        any = true;
-    }
-    if (any)
-        chunk_changed(cs, c, false);
-    chunk_put(cs, c);
 }

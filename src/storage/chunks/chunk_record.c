@@ -367,6 +367,8 @@ int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len)
             chunk_drop_one(cs, c, slice_of(p + REC_HEAD, len - REC_HEAD - inline_bytes));
         if (p[0] == REC_SEAL)
             r = seal_apply(cs, c, &it);
+        else if (p[REC_AT_ROLE] == ROLE_VERDICTS)
+            r = verdict_apply(cs, c, &it);
         else if (it.lost && !p[REC_AT_PURGE])
             lost_apply(cs, c, &it);
         else if (!it.lost)
@@ -393,6 +395,45 @@ int rec_write_done(struct chunk_store *cs, const struct journal_req *req, struct
         cs_fail(cs, status, "journal write failed");
     }
     return status;
+}
+
+struct applied_record {
+    struct journal_req req;
+    struct chunk_store *cs;
+    struct iovec iov;
+    void (*done)(void *arg, int status);
+    void *arg;
+};
+
+static void applied_record_done(struct journal_req *req, int status)
+{
+    struct applied_record *a = container_of(req, struct applied_record, req);
+
+    cs_append_done(a->cs);
+    if (status == 0) {
+        cs_apply_pos(a->cs, req->end);
+        merge_kick(a->cs);
+    } else if (status != -TC_E_NOSPC) {
+        cs_fail(a->cs, status, "journal write failed");
+    }
+    if (a->done)
+        a->done(a->arg, status);
+    free(a->iov.iov_base);
+    free(a);
+}
+
+int rec_append_applied(struct chunk_store *cs, uint8_t *record, size_t len, void (*done)(void *arg, int status), void *arg)
+{
+    struct applied_record *a = tc_malloc(sizeof(*a));
+    int r;
+
+    *a = (struct applied_record){.req = {.done = applied_record_done}, .cs = cs, .iov = {record, len}, .done = done, .arg = arg};
+    r = cs_append(cs, &a->iov, 1, &a->req);
+    if (r < 0) {
+        free(record);
+        free(a);
+    }
+    return r;
 }
 
 static int replay_drop(struct chunk_store *cs, const uint8_t *p, size_t len)

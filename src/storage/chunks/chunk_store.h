@@ -223,9 +223,11 @@ TC_MUST_CHECK int chunk_store_pair(struct chunk_store *cs, const struct chunk_ke
 uint32_t chunk_store_unknown(struct chunk_store *cs, const struct chunk_key *key, uint32_t *ret_bare);
 /*
  * Forgets the corrupt versions among the 256 of @refuted, which a quorum has shown to be unacknowledged, so that older ones may take their
- * place (PROTOCOL 4.9). A block that has changed since, or is intact again, is left alone.
+ * place (PROTOCOL 4.9). A block that has changed since, or is intact again, is left alone. Unless this returns an error, @done
+ * follows when the change is durable. AGAIN: the chunk is being written.
  */
-void chunk_store_forget(struct chunk_store *cs, const struct chunk_key *key, const struct chunk_block *refuted);
+TC_MUST_CHECK int chunk_store_forget(struct chunk_store *cs, const struct chunk_key *key, const struct chunk_block *refuted,
+                                     void (*done)(void *arg, int status), void *arg);
 /*
  * The file has no data from @size on that a block of unknown version could have held, so such blocks become holes (PROTOCOL 4.13).
  * @retained says that a snapshot may still see them.

@@ -66,8 +66,10 @@ static void op_finish(struct chunk_write_op *op)
     struct chunk_store *cs = op->cs;
 
     for (uint32_t i = 0; i < op->n; i++) {
-        if (op->items[i].chunk)
+        if (op->items[i].chunk) {
+            op->items[i].chunk->writing -= op->items[i].route != ROUTE_NONE;
             chunk_put(cs, op->items[i].chunk);
+        }
         op->items[i].chunk = NULL;
     }
     ASSERT(cs->inflight_bytes >= op->bytes);
@@ -567,6 +569,8 @@ static void start(struct chunk_store *cs, struct chunk_write_op *op)
     for (uint32_t i = 0; i < op->n; i++) {
         cs->writes++;
         classify(cs, &op->items[i]);
+        if (op->items[i].route != ROUTE_NONE)
+            op->items[i].chunk->writing++;
         if (op->items[i].route == ROUTE_DIRECT)
             start_direct(cs, op, &op->items[i]);
     }

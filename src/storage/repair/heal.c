@@ -15,7 +15,8 @@
  * and are targets, and one that does not answer fails it (reconciliation: PROTOCOL 3.6 b).
  *
  * heal_judge.c decides what to copy. Lost blocks that this node has to know of are recorded after WRITE, in the state RECORD. A block
- * that cannot be decided yet is left, and fails the chunk when all others are done.
+ * that cannot be decided yet is left, and fails the chunk when all others are done. Refuted versions are forgotten before WRITE, in the
+ * state FORGET.
  */
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
@@ -229,19 +230,6 @@ static bool source_has_left(const struct heal_work *w)
     return false;
 }
 
-/* Runs when what replaces the refuted versions is at hand. Returns false if the leader's confirmation no longer holds. */
-static bool forget_refuted(struct heal_work *w)
-{
-    if (w->refutes && !w->h->idle)
-        return false;
-    ASSERT(!w->refutes || (w->h->mode == HEAL_LOCAL && !w->h->unsettled));
-    if (w->refutes)
-        chunk_store_forget(w->s->cs, &w->h->key, w->refuted);
-    if (!w->below && map_is_voter(&w->s->map->pgs[w->h->key.pg], w->s->id.store))
-        chunk_store_absent(w->s->cs, &w->h->key, w->absent);
-    return true;
-}
-
 /* The intact blocks of one generation are where they should be. */
 static void copies_done(struct heal_work *w)
 {
@@ -255,27 +243,70 @@ static void copies_done(struct heal_work *w)
     }
 }
 
+static bool any_lacks(const struct heal_work *w)
+{
+    bool any = false;
+
+    for (uint32_t i = 0; i < w->n; i++)
+        any = any || w->parties[i].lacks_any;
+    return any;
+}
+
+static void store_results(struct heal_work *w)
+{
+    if (any_lacks(w) && source_has_left(w)) {
+        finish(w, -TC_E_STALE_EPOCH);
+        return;
+    }
+    if (!w->below && map_is_voter(&w->s->map->pgs[w->h->key.pg], w->s->id.store))
+        chunk_store_absent(w->s->cs, &w->h->key, w->absent);
+    if (any_lacks(w))
+        heal_spread(w);
+    else
+        copies_done(w);
+}
+
+static void forgotten(void *party, int status)
+{
+    heal_party_done(party, status);
+}
+
+/*
+ * Runs when what replaces the refuted versions is at hand. The node votes for it only once they are durably forgotten, or a crash could
+ * bring them back after a reconciliation.
+ */
+static void forget_refuted(struct heal_work *w)
+{
+    int r;
+
+    if (!w->refutes) {
+        store_results(w);
+        return;
+    }
+    ASSERT(!w->h->idle || (w->h->mode == HEAL_LOCAL && !w->h->unsettled && w->parties[0].self));
+    w->state = FORGET;
+    w->left = 1;
+    r = w->h->idle ? chunk_store_forget(w->s->cs, &w->h->key, w->refuted, forgotten, &w->parties[0]) : -TC_E_AGAIN;
+    if (r < 0)
+        finish(w, r);
+}
+
 /* Everything that was asked has answered. */
 static void step(struct env_task *t)
 {
     struct heal_work *w = container_of(t, struct heal_work, task);
-    bool any = false;
     int r;
 
     ASSERT(w->left == 0 && w->h->work == w);
     switch (w->state) {
     case LOOK:
         r = w->status < 0 ? w->status : heal_judge(w);
-        for (uint32_t i = 0; r == 0 && i < w->n; i++)
-            any = any || w->parties[i].lacks_any;
-        if (r == 0 && !any && !forget_refuted(w))
-            r = -TC_E_AGAIN;
         if (r < 0)
             finish(w, r);
-        else if (any)
+        else if (any_lacks(w))
             heal_fetch(w);
         else
-            copies_done(w);
+            forget_refuted(w);
         return;
     case FETCH:
         r = 0;
@@ -289,10 +320,14 @@ static void step(struct env_task *t)
             finish(w, r);
         else if (source_has_left(w))
             finish(w, -TC_E_STALE_EPOCH);
-        else if (!forget_refuted(w))
-            finish(w, -TC_E_AGAIN);
         else
-            heal_spread(w);
+            forget_refuted(w);
+        return;
+    case FORGET:
+        if (w->parties[0].status < 0)
+            finish(w, w->parties[0].status);
+        else
+            store_results(w);
         return;
     case WRITE:
         r = 0;

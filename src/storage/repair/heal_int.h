@@ -6,7 +6,7 @@
 
 #define HEAL_CALL_NS (5 * NS_PER_S)
 
-enum heal_state { LOOK, FETCH, WRITE, RECORD };
+enum heal_state { LOOK, FETCH, FORGET, WRITE, RECORD };
 
 struct party { /* this store, or a peer */
     struct heal_work *w;

@@ -246,7 +246,7 @@ void heal_spread(struct heal_work *w)
 {
     struct out_run runs[BLOCKS_PER_CHUNK];
 
-    ASSERT(w->state == FETCH);
+    ASSERT(w->state == FETCH || w->state == FORGET);
     w->state = WRITE;
     w->left = 1;
     for (uint32_t i = 0; i < w->n; i++) {
