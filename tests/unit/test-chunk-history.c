@@ -498,34 +498,53 @@ static void ignore_purge(struct chunk_purge_op *op TC_UNUSED, int status TC_UNUS
 {
 }
 
-/* The power fails while the records of a purge are written. Either the purge has happened or it has not, and the spared blocks remain. */
-START_TEST(power_fails_during_a_purge)
+static void spare_all(struct life *l, struct spared_block *spared, uint32_t n)
 {
-    static struct spared_block spared[8];
-    struct chunk_purge_op op = {.key = key_of(1), .spared = spared, .n_spared = ARRAY_SIZE(spared), .done = ignore_purge};
-    struct life *l = life_new(20 + (uint64_t)_i);
     struct lone_read r;
 
-    write_one(l, 1, 0, 64, false);
-    rest(l);
     lone_store_read(&l->at, key_of(1), 0, &r);
-    for (uint32_t b = 0; b < ARRAY_SIZE(spared); b++) {
+    for (uint32_t b = 0; b < n; b++) {
         spared[b] = (struct spared_block){.block = b, .version = r.item.blocks[b]};
         memcpy(spared[b].data, r.op.payload->data + (size_t)b * BLOCK_SIZE, BLOCK_SIZE);
     }
     chunk_read_op_fini(&r.op);
-    sim_disk_crash_after(sim_node_disk(l->at.node), (uint64_t)_i % 3);
-    ck_assert_int_eq(chunk_store_purge(l->at.cs, &op), 0);
-    sim_run_until(l->at.sim, sim_now(l->at.sim) + NS_PER_S);
-    lone_store_stop(&l->at);
-    sim_disk_power_loss(sim_node_disk(l->at.node), SIM_LOSS_RANDOM);
-    start_store(l);
-    lone_store_read(&l->at, key_of(1), 0, &r);
-    for (uint32_t b = 0; b < ARRAY_SIZE(spared); b++)
-        ck_assert_uint_eq(r.item.blocks[b].kind, RUN_DATA);
-    ck_assert(_i % 3 < 2 || r.item.blocks[ARRAY_SIZE(spared)].kind == RUN_NONE);
-    chunk_read_op_fini(&r.op);
-    life_free(l);
+}
+
+/*
+ * The power fails, or the disk is full, while the records of a purge are written. Either the purge has happened or it has not, and the
+ * spared blocks remain. With the small segments of this store, 200 blocks take seven records in two or three segments.
+ */
+START_TEST(power_fails_during_a_purge)
+{
+    static struct spared_block spared[200];
+    uint32_t n = _i % 2 ? ARRAY_SIZE(spared) : 8, outcomes[2] = {0};
+
+    for (uint64_t after = 0; after < 64; after += 1 + after / 16) {
+        struct chunk_purge_op op = {.key = key_of(1), .spared = spared, .n_spared = n, .done = ignore_purge};
+        struct life *l = life_new(20 + after);
+        struct sim_disk *disk = sim_node_disk(l->at.node);
+        uint32_t left;
+
+        write_one(l, 1, 0, BLOCKS_PER_CHUNK, false);
+        rest(l);
+        spare_all(l, spared, n);
+        if (_i < 2)
+            sim_disk_crash_after(disk, after);
+        else
+            sim_disk_fail(disk, SIM_DISK_WRITE, after, -TC_E_NOSPC);
+        ck_assert_int_eq(chunk_store_purge(l->at.cs, &op), 0);
+        sim_run_until(l->at.sim, sim_now(l->at.sim) + NS_PER_S / 10);
+        stop_store(l, SIM_LOSS_RANDOM);
+        sim_disk_fail(disk, SIM_DISK_WRITE, UINT32_MAX, -TC_E_NOSPC);
+        start_store(l);
+        left = blocks_of_kind(l, 0, RUN_DATA);
+        ck_assert_msg(left == n || left == BLOCKS_PER_CHUNK, "%u blocks are left after %u operations", left, (unsigned)after);
+        outcomes[left == n]++;
+        crash_after_a_write(l);
+        ck_assert_uint_eq(blocks_of_kind(l, 0, RUN_DATA), left);
+        life_free(l);
+    }
+    ck_assert(outcomes[0] && outcomes[1]);
 }
 END_TEST
 
@@ -652,7 +671,7 @@ int main(void)
     tcase_add_test(tc, corrupt_lent_block);
     tcase_add_loop_test(tc, repair_overtakes_stalled_writes, 0, 2);
     tcase_add_test(tc, each_generation_is_rechecked);
-    tcase_add_loop_test(tc, power_fails_during_a_purge, 0, 12);
+    tcase_add_loop_test(tc, power_fails_during_a_purge, 0, 4);
     tcase_add_test(tc, each_chunk_has_its_own_hold);
     tcase_add_test(tc, doubt_about_one_block);
     tcase_add_loop_test(tc, forgetting_survives_a_crash, 0, 2);

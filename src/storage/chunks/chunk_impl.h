@@ -296,6 +296,7 @@ struct chunk_store {
     uint64_t flushed; /* position of the last flush */
     uint64_t replay_bytes; /* memory that a restart would need for what was merged since then */
 
+    struct purge_part *purge; /* the records of a purge that is not complete yet */
     struct digests *digests;
     struct file_table *file_table;
     struct sweep *sweep;
@@ -543,7 +544,8 @@ enum { REC_WRITE = 1, REC_TRIM = 2, REC_DROP = 3, REC_FRAGMENT = 4, REC_SEAL = 5
 #define REC_HEAD 8
 #define REC_AT_PURGE 4 /* This byte of the head moves the effect of a DROP into the WRITE that follows it (chunk_purge.c). */
 #define REC_AT_ROLE 5  /* This byte of a WRITE's head is an enum rec_role. Earlier releases ignore it. */
-enum rec_role { ROLE_NONE, ROLE_VERDICTS };
+#define REC_AT_MORE 6  /* This u16 of the head counts the records of the same purge that follow. */
+enum rec_role { ROLE_NONE, ROLE_VERDICTS, ROLE_PURGE_CONTINUED };
 #define REC_ITEM 80
 void rec_put_head(uint8_t *p, uint8_t type, uint16_t n);
 void rec_put_newer(uint8_t *p); /* it has what programs without snapshots would misread */
@@ -588,6 +590,11 @@ void lost_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *
 
 /* chunk_verdict.c */
 TC_MUST_CHECK int verdict_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it);
+
+/* chunk_purge.c */
+/* Collects a record of a purge, and applies them all with the last one. */
+TC_MUST_CHECK int purge_collect(struct chunk_store *cs, struct slice record);
+void purge_abandon(struct chunk_store *cs);
 
 /* chunk_seal.c */
 TC_MUST_CHECK int seal_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Implements chunk_purge.h with records that every release knows: a DROP, followed by WRITEs of the spared blocks. A crash or a full disk
- * may come between them, so the DROP is only for earlier releases, and this one deletes the chunk as it applies the first WRITE.
+ * may come between them, so the DROP is only for earlier releases. This one applies nothing until the last WRITE is durable, and then
+ * deletes the chunk and applies them all in one step. The records of a purge are adjacent in the journal.
  */
 #include "storage/chunks/chunk_purge.h"
 
@@ -14,6 +15,54 @@ struct rewrite {
     struct iovec iov;
     uint8_t record[];
 };
+
+struct purge_part {
+    struct purge_part *prev, *next;
+    size_t len;
+    uint8_t record[];
+};
+
+/* ---- applying ---- */
+
+void purge_abandon(struct chunk_store *cs)
+{
+    struct purge_part *part, *tmp;
+
+    DL_FOREACH_SAFE(cs->purge, part, tmp)
+        free(part);
+    cs->purge = NULL;
+}
+
+static uint32_t records_after(const uint8_t *record)
+{
+    return (uint32_t)get_le(record + REC_AT_MORE, 2);
+}
+
+int purge_collect(struct chunk_store *cs, struct slice record)
+{
+    const uint8_t *p = record.data;
+    struct purge_part *part;
+    int r = 0;
+
+    if (p[REC_AT_PURGE]) {
+        purge_abandon(cs);
+    } else if (!cs->purge || records_after(cs->purge->prev->record) != records_after(p) + 1) { /* The disk had no space for one. */
+        purge_abandon(cs);
+        return 0;
+    }
+    part = tc_malloc(sizeof(*part) + record.len);
+    part->len = record.len;
+    memcpy(part->record, p, record.len);
+    DL_APPEND(cs->purge, part);
+    if (records_after(p))
+        return 0;
+    for (part = cs->purge; part && r == 0; part = part->next)
+        r = rec_apply_write(cs, part->record, part->len);
+    purge_abandon(cs);
+    return r;
+}
+
+/* ---- writing ---- */
 
 static void part_done(struct chunk_purge_op *op, int status)
 {
@@ -50,8 +99,22 @@ static void rewritten(struct journal_req *req, int status)
 {
     struct rewrite *w = container_of(req, struct rewrite, req);
     struct chunk_purge_op *op = w->op;
+    struct chunk_store *cs = op->drop.cs;
 
-    status = rec_write_done(op->drop.cs, req, w->iov, status);
+    cs_append_done(cs);
+    if (status == 0) {
+        status = purge_collect(cs, slice_of(w->record, w->iov.iov_len));
+        if (status < 0)
+            cs_fail(cs, status, "index write failed");
+        if (!records_after(w->record)) { /* A checkpoint must not fall between the records. */
+            cs_apply_pos(cs, req->end);
+            merge_kick(cs);
+        }
+    } else if (status != -TC_E_NOSPC) {
+        cs_fail(cs, status, "journal write failed");
+    }
+    if (op->left == 1)
+        purge_abandon(cs);
     free(w);
     part_done(op, status);
 }
@@ -88,7 +151,7 @@ static uint32_t count_kind(const struct spared_block *blocks, uint32_t n, uint8_
 }
 
 /* The first record also names every block that stays in place. Earlier releases find those corrupt, and repair them. */
-static int rewrite(struct chunk_store *cs, struct chunk_purge_op *op, const struct spared_block *blocks, uint32_t n)
+static int rewrite(struct chunk_store *cs, struct chunk_purge_op *op, const struct spared_block *blocks, uint32_t n, uint32_t more)
 {
     uint32_t named = blocks == op->spared ? op->n_spared : 0;
     uint32_t items = count_kind(blocks, named, RUN_UNKNOWN) + count_kind(blocks, n, RUN_DATA);
@@ -99,6 +162,9 @@ static int rewrite(struct chunk_store *cs, struct chunk_purge_op *op, const stru
     w->op = op;
     rec_put_head(w->record, REC_WRITE, (uint16_t)items);
     w->record[REC_AT_PURGE] = blocks == op->spared;
+    w->record[REC_AT_ROLE] = blocks == op->spared ? ROLE_NONE : ROLE_PURGE_CONTINUED;
+    ASSERT(more <= UINT16_MAX);
+    put_le(w->record + REC_AT_MORE, more, 2);
     len = put_items(w, REC_HEAD, blocks, named, RUN_UNKNOWN);
     len = put_items(w, len, blocks, n, RUN_DATA);
     for (uint32_t i = 0; i < n; i++) {
@@ -128,7 +194,7 @@ int chunk_store_purge(struct chunk_store *cs, struct chunk_purge_op *op)
     op->left = 1;
     op->status = 0;
     for (uint32_t i = 0; i < op->n_spared && op->status == 0; i += max) {
-        op->status = rewrite(cs, op, op->spared + i, MIN(max, op->n_spared - i));
+        op->status = rewrite(cs, op, op->spared + i, MIN(max, op->n_spared - i), (op->n_spared - i - 1) / max);
         op->left += op->status == 0;
     }
     return 0;

@@ -20,5 +20,5 @@ struct chunk_purge_op {
     int status;
 };
 
-/* After an error, nothing has changed and `done` is not called. */
+/* After any error, nothing has changed. If this returns one, `done` is not called. */
 TC_MUST_CHECK int chunk_store_purge(struct chunk_store *cs, struct chunk_purge_op *op);

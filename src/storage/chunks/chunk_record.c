@@ -475,6 +475,7 @@ int rec_replay(void *arg, uint64_t pos, struct slice rec)
         return -TC_E_VERSION;
     switch (p[0]) {
     case REC_WRITE:
+        return p[REC_AT_PURGE] || p[REC_AT_ROLE] == ROLE_PURGE_CONTINUED ? purge_collect(cs, rec) : rec_apply_write(cs, p, rec.len);
     case REC_SEAL:
         return rec_apply_write(cs, p, rec.len);
     case REC_TRIM:
@@ -485,6 +486,7 @@ int rec_replay(void *arg, uint64_t pos, struct slice rec)
         free(trim.own);
         return r;
     case REC_DROP:
+        purge_abandon(cs);
         return p[REC_AT_PURGE] ? 0 : replay_drop(cs, p, rec.len);
     case REC_FRAGMENT:
         return fragment_record_apply(cs, rec);

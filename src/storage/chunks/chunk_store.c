@@ -264,6 +264,7 @@ static int open_state(struct chunk_store *cs, bool salvage)
     cs->flushed = cs->applied;
     cs->opt.journal.must_exist = cs->opt.used; /* The next start would accept an empty replacement. */
     r = journal_open(cs->env, cs->journal_dir, &cs->opt.journal, rec_replay, cs, &damage, &cs->journal);
+    purge_abandon(cs);
     if (r == -TC_E_DAMAGED && !cs->index_corrupt)
         LOG_ERR("storage", "the journal is corrupt", "pos=%llu", (unsigned long long)damage);
     if (r < 0)
@@ -330,6 +331,7 @@ void chunk_store_close(struct chunk_store *cs)
     direct_io_close(&cs->direct);
     merge_free(cs);
     journal_close(cs->journal);
+    purge_abandon(cs);
     fragments_close(cs);
     chunk_free_all(cs);
     file_table_close(cs);
