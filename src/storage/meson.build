@@ -27,6 +27,7 @@ storage_lib = static_library('tc_storage', files(
   'chunks/chunk_store.c',
   'chunks/chunk_sweep.c',
   'chunks/chunk_trim.c',
+  'chunks/chunk_uncovered.c',
   'chunks/chunk_verdict.c',
   'chunks/chunk_watch.c',
   'chunks/chunk_write.c',

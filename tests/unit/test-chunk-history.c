@@ -548,6 +548,45 @@ START_TEST(power_fails_during_a_purge)
 }
 END_TEST
 
+/* The copy of an uncovered block outlasts a trim and a crash. It returns when the error passes (0), or goes with an overwrite (1). */
+START_TEST(uncovered_block)
+{
+    static struct spared_block spared = {.block = 3, .version = {.vepoch = 1, .vseq = 1, .kind = RUN_UNKNOWN}, .uncovered = true};
+    struct chunk_purge_op op = {.key = key_of(1), .spared = &spared, .n_spared = 1, .done = ignore_purge};
+    struct life *l = life_new(16);
+    struct chunk_store_stats st;
+
+    write_one(l, 1, 0, 64, false);
+    rest(l);
+    snapshot(l);
+    write_one(l, 1, 3, 1, true);
+    flip_block(sim_node_disk(l->at.node), "store", 3);
+    ck_assert_uint_eq(unknown_blocks(l, 1, 1), 1);
+    ck_assert_int_eq(chunk_store_purge(l->at.cs, &op), 0);
+    crash_after_a_write(l);
+    snapshot_end(l, 0);
+    rest(l);
+    ck_assert(unknown_blocks(l, 1, 0) == 1 && blocks_of_kind(l, 0, RUN_DATA) == 0);
+    rest(l);
+    if (_i) {
+        l->made = 0; /* The write has the generation of the block. */
+        write_one(l, 1, 3, 1, false);
+        l->made = 1;
+    } else {
+        flip_block(sim_node_disk(l->at.node), "store", 3);
+        (void)unknown_blocks(l, 1, 0);
+    }
+    sim_run_until(l->at.sim, sim_now(l->at.sim) + NS_PER_S / 10);
+    crash_after_a_write(l);
+    ck_assert_uint_eq(blocks_of_kind(l, 0, RUN_DATA), 1);
+    ck_assert_uint_eq(chunk_store_unknown(l->at.cs, &op.key, NULL), 0);
+    count_anew(l);
+    chunk_store_stats(l->at.cs, &st);
+    ck_assert_uint_eq(st.older, 0);
+    life_free(l);
+}
+END_TEST
+
 /* How many blocks of the disk the only chunk file takes. Simulated files are sparse where they have been punched or truncated. */
 static uint64_t file_blocks(struct life *l, const char *path)
 {
@@ -674,6 +713,7 @@ int main(void)
     tcase_add_loop_test(tc, power_fails_during_a_purge, 0, 4);
     tcase_add_test(tc, each_chunk_has_its_own_hold);
     tcase_add_test(tc, doubt_about_one_block);
+    tcase_add_loop_test(tc, uncovered_block, 0, 2);
     tcase_add_loop_test(tc, forgetting_survives_a_crash, 0, 2);
     tcase_add_loop_test(tc, confirmed_holes_survive_a_crash, 0, 2);
     tcase_add_test(tc, replay_into_a_lost_row);

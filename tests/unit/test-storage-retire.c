@@ -267,17 +267,25 @@ START_TEST(purge_saves_the_last_copy)
 }
 END_TEST
 
-enum { IN_THE_FILE, IN_A_SNAPSHOT, UNDER_AN_ABANDONED_WRITE, UNREADABLE_CASES };
+/* In the last two cases, the error passes on a member instead, or it begins only after the block has moved to a file of its own. */
+enum { IN_THE_FILE, IN_A_SNAPSHOT, UNDER_AN_ABANDONED_WRITE, A_MEMBER_RECOVERS, MOVED_BY_AN_ABANDONED_WRITE, UNREADABLE_CASES };
 
 /* No member has the block intact, and the leaver cannot read its copy until after the purge. */
 START_TEST(purge_keeps_an_unreadable_copy)
 {
+    struct chunk_key key = {.ino = INO};
+
     w->leader.kept[w->leader.n_kept++] = w->leader.made = 1;
-    flip((int[]){LEAVER, 0});
-    if (_i != UNDER_AN_ABANDONED_WRITE) /* That case loses the copy, but must not leave the file without the block. */
+    if (_i != MOVED_BY_AN_ABANDONED_WRITE)
+        flip((int[]){LEAVER, 0});
+    if (_i < UNDER_AN_ABANDONED_WRITE)
         write_at((int[]){LEAVER, 0}, BLOCKS, 1, 5);
     if (_i != IN_THE_FILE)
         write_at(_i == IN_A_SNAPSHOT ? BEFORE : (int[]){LEAVER, 0}, BAD, 1, NEXT_GENERATION);
+    if (_i == MOVED_BY_AN_ABANDONED_WRITE) {
+        world_run(w, 10000);
+        flip((int[]){LEAVER, 0});
+    }
     world_kill(w, LEAVER);
     move(BEFORE, AFTER);
     world_run(w, 10000); /* The members move the snapshot's block out of their journals. */
@@ -287,11 +295,13 @@ START_TEST(purge_keeps_an_unreadable_copy)
     move(AFTER, BEFORE);
     world_kill(w, LEAVER);
     world_start(w, LEAVER);
-    flip((int[]){_i == UNDER_AN_ABANDONED_WRITE ? 1 : LEAVER, 0});
+    flip((int[]){_i == A_MEMBER_RECOVERS ? 1 : LEAVER, 0});
     world_run(w, DROP_MS);
     world_expect_below(w, LEAVER, INO, 0, 0, BLOCKS, 1, 1, 1);
     world_expect(w, LEAVER, INO, 0, BLOCKS, 1, 0, 0);
     world_expect(w, LEAVER, INO, 0, BAD, 1, _i == IN_A_SNAPSHOT ? NEXT_GENERATION : 1, 1);
+    key.pg = map_pg_of(storage_server_map(w->server[LEAVER]), INO, 0);
+    ck_assert_uint_eq(chunk_store_unknown(storage_server_chunks(w->server[LEAVER]), &key, NULL), 0);
 }
 END_TEST
 

@@ -454,7 +454,7 @@ static bool trim_older(struct chunk_store *cs, struct chunk *c, const struct chu
     bool was_empty = !p || chunk_is_empty(p), changed = was_empty;
 
     for (uint32_t b = 0; p && b < p->n; b++) {
-        if (p->blocks[b].kind == RUN_NONE)
+        if (p->blocks[b].kind == RUN_NONE || (block_may_be_uncovered(c, b) && version_cmp(&c->blocks[b], &p->blocks[b]) == 0))
             continue;
         if (goes(op, &p->blocks[b], start + (uint64_t)b * BLOCK_SIZE, key - 1, next[b])) {
             clear(cs, c, p, b);

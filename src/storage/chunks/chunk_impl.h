@@ -112,6 +112,7 @@ struct chunk {
     bool holes;         /* Its file may have unused blocks, which the next merge gives back. */
     bool merge_wait;    /* a round waits for direct writes to end */
     bool rechecking;    /* Its suspect blocks, or those of its history, are being read again. */
+    bool restoring;     /* The copies of its uncovered blocks are being read (chunk_uncovered.c). */
     uint32_t writing;   /* accepted writes that have not ended */
     uint32_t direct_n;  /* direct writes under way ... */
     uint64_t direct_bits[4]; /* ... on these blocks */
@@ -559,7 +560,7 @@ size_t rec_trim_bytes(const struct chunk_trim_op *op);
 void rec_put_trim(uint8_t *p, const struct chunk_trim_op *op);
 size_t rec_put_drop(uint8_t *p, const struct chunk_key *key);
 void chunk_trim_one(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op);
-/* @purge is empty, or has the items of the record that purges the chunk. The blocks that its leading lost items name stay in place. */
+/* @purge is empty, or has the items of the record that purges the chunk. The blocks that its leading items without data name stay. */
 void chunk_drop_one(struct chunk_store *cs, struct chunk *c, struct slice purge);
 bool rec_purge_keeps(struct slice purge, const struct chunk *c, uint32_t b);
 /* Some of it was taken away; @was_empty: it had nothing before. Counts, and drops a file without data. */
@@ -595,6 +596,11 @@ TC_MUST_CHECK int verdict_apply(struct chunk_store *cs, struct chunk *c, const s
 /* Collects a record of a purge, and applies them all with the last one. */
 TC_MUST_CHECK int purge_collect(struct chunk_store *cs, struct slice record);
 void purge_abandon(struct chunk_store *cs);
+
+/* chunk_uncovered.c */
+bool block_may_be_uncovered(const struct chunk *c, uint32_t b); /* It is, if the history has its version. */
+void uncovered_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it);
+void uncovered_restore(struct chunk_store *cs, struct chunk *c); /* in the background */
 
 /* chunk_seal.c */
 TC_MUST_CHECK int seal_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it);

@@ -126,7 +126,7 @@ static size_t put_items(struct rewrite *w, size_t len, const struct spared_block
         const struct chunk_block *v = &b->version;
 
         ASSERT((v->kind == RUN_DATA || v->kind == RUN_UNKNOWN) && v->vepoch);
-        if (v->kind != kind)
+        if (v->kind != kind || b->uncovered)
             continue;
         if (epoch_gen(v->vepoch))
             rec_put_newer(w->record);
@@ -137,6 +137,20 @@ static size_t put_items(struct rewrite *w, size_t len, const struct spared_block
                                                          .repair = !v->stub, .stub = v->stub});
         put64(w->record + len + REC_ITEM, v->sum);
         len += REC_ITEM + 8;
+    }
+    return len;
+}
+
+/* These items have no blocks, so earlier releases delete the copy. If they kept it, they would vote for a hole in its place. */
+static size_t put_uncovered(struct rewrite *w, size_t len, const struct spared_block *blocks, uint32_t n)
+{
+    for (const struct spared_block *b = blocks; b < blocks + n; b++) {
+        if (!b->uncovered)
+            continue;
+        ASSERT(b->version.kind == RUN_UNKNOWN);
+        rec_put_item(w->record + len,
+                     &(struct rec_item){.key = w->op->key, .first = b->block, .vepoch = b->version.vepoch, .vseq = b->version.vseq});
+        len += REC_ITEM;
     }
     return len;
 }
@@ -166,6 +180,7 @@ static int rewrite(struct chunk_store *cs, struct chunk_purge_op *op, const stru
     ASSERT(more <= UINT16_MAX);
     put_le(w->record + REC_AT_MORE, more, 2);
     len = put_items(w, REC_HEAD, blocks, named, RUN_UNKNOWN);
+    len = put_uncovered(w, len, blocks, named);
     len = put_items(w, len, blocks, n, RUN_DATA);
     for (uint32_t i = 0; i < n; i++) {
         if (!block_has_payload(&blocks[i].version))

@@ -150,6 +150,7 @@ bool recheck_start(struct chunk_store *cs, const struct chunk_read *rd, bool alw
         n += may_be_suspect(&rd->blocks[i]);
     if (!n || chunk_get(cs, &key, false, &live) < 0)
         return false;
+    uncovered_restore(cs, live);
     if (!always && live->rechecking) {
         chunk_put(cs, live);
         return false;

@@ -185,6 +185,8 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
         }
         if (epoch_gen(blk->vepoch) < epoch_gen(it->vepoch) && blk->kind != RUN_NONE && TC_RULE(OLDER_KEPT))
             history_retain(cs, c, b);
+        else if (block_may_be_uncovered(c, b))
+            (void)history_remove(cs, c, b, blk->vepoch, blk->vseq);
         cs->repaired += blk->kind == RUN_UNKNOWN && !it->lost;
         fresh += it->zero == (blk->kind == RUN_DATA);
         if (it->zero && !TC_RULE(ZERO_VERSION))
@@ -256,7 +258,7 @@ bool rec_purge_keeps(struct slice purge, const struct chunk *c, uint32_t b)
     const uint8_t *q = purge.data, *end = q + purge.len;
     struct rec_item it;
 
-    while (c->blocks[b].vepoch && get_item(&q, end, &it) == 0 && it.lost) {
+    while (c->blocks[b].vepoch && get_item(&q, end, &it) == 0 && (it.lost || !it.count)) {
         if (it.first == b && it.vepoch == c->blocks[b].vepoch && it.vseq == c->blocks[b].vseq)
             return true;
     }
@@ -369,6 +371,8 @@ int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len)
             r = seal_apply(cs, c, &it);
         else if (p[REC_AT_ROLE] == ROLE_VERDICTS)
             r = verdict_apply(cs, c, &it);
+        else if (p[REC_AT_PURGE] && !it.count)
+            uncovered_apply(cs, c, &it);
         else if (it.lost && !p[REC_AT_PURGE])
             lost_apply(cs, c, &it);
         else if (!it.lost)

@@ -267,12 +267,12 @@ static struct block_verdict judge_block(const struct retire_work *w, uint32_t b)
 
 /*
  * Whether a rejoining node has a block that the group uses, and that not every one of its N replicas is known to have. An unreadable one
- * counts too, because the error may pass. It can only stay where it is, so not in the history if it has to become the live version.
+ * counts too, because the error may pass.
  */
 static bool is_scarce(const struct retire_work *w, uint32_t b)
 {
     struct block_verdict v = judge_block(w, b);
-    bool can_be_spared = w->own[b].kind == RUN_DATA || (w->own[b].kind == RUN_UNKNOWN && !w->uncovered[b]);
+    bool can_be_spared = w->own[b].kind == RUN_DATA || w->own[b].kind == RUN_UNKNOWN;
 
     return w->r->one_suffices && can_be_spared && !v.foreign &&
            (v.need != RETIRE_NOT_NEEDED || w->r->n_members < w->s->map->pgs[w->r->key.pg].quorums.n);
@@ -425,6 +425,7 @@ static void collect(struct retire_work *w)
         ASSERT(w->state != RETIRE_ASK);
         r->spared[r->n_spared].block = b;
         r->spared[r->n_spared].version = w->own[b];
+        r->spared[r->n_spared].uncovered = w->own[b].kind == RUN_UNKNOWN && w->uncovered[b];
         if (block_has_payload(&w->own[b]))
             memcpy(r->spared[r->n_spared].data, w->data[b], BLOCK_SIZE);
         r->n_spared++;
