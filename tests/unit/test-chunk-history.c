@@ -174,6 +174,67 @@ START_TEST(corrupt_lent_block)
 }
 END_TEST
 
+/* The wait for a snapshot's block outlasts a shortage of space (0) or a long journal (1), and keeps no checkpoint from trimming that. */
+START_TEST(hold_costs_no_space)
+{
+    struct life *l = life_new(17);
+    struct sim_disk *disk = sim_node_disk(l->at.node);
+    uint64_t begin;
+
+    write_one(l, 1, 0, 64, false);
+    rest(l);
+    flip_block(disk, "store", 35);
+    snapshot(l);
+    write_one(l, 1, 0, 40, false);
+    begin = chunk_store_journal_begin(l->at.cs);
+    if (!_i)
+        chunk_store_withhold(l->at.cs, UINT64_C(1) << 50);
+    for (int i = 0; _i && i < 40; i++)
+        write_one(l, 2, 0, 31, false);
+    for (int i = 0; i < 3; i++) {
+        chunk_store_renew_journal(l->at.cs);
+        rest(l);
+    }
+    ck_assert_uint_gt(chunk_store_journal_begin(l->at.cs), begin);
+    stop_store(l, SIM_LOSS_ALL);
+    start_store(l);
+    rest(l);
+    ck_assert(unknown_blocks(l, 1, 0) == 0 && unknown_blocks(l, 1, 1) == 1);
+    flip_block(disk, "store", 35);
+    rest(l);
+    verify_all(l);
+    count_anew(l);
+    life_free(l);
+}
+END_TEST
+
+/* A truncation at any moment of the merge that carries the waiting data is not undone by a replay. */
+START_TEST(trim_during_carry)
+{
+    for (uint64_t us = 1; us < 200000; us += us / 3 + 1) {
+        struct life *l = life_new(18);
+        struct lone_read r;
+
+        write_one(l, 1, 0, 64, false);
+        rest(l);
+        flip_block(sim_node_disk(l->at.node), "store", 0);
+        snapshot(l);
+        write_one(l, 1, 0, 1, false);
+        write_one(l, 1, 100, 4, false);
+        chunk_store_checkpoint(l->at.cs);
+        sim_run_until(l->at.sim, sim_now(l->at.sim) + us * 1000);
+        trim(l, CHUNK_SIZE + 100 * BLOCK_SIZE, false);
+        write_one(l, 0, 0, 1, false);
+        stop_store(l, SIM_LOSS_ALL);
+        start_store(l);
+        lone_store_read(&l->at, key_of(1), 0, &r);
+        ck_assert_msg(r.item.blocks[0].kind == RUN_DATA && r.item.blocks[100].kind == RUN_NONE, "at %llu us", (unsigned long long)us);
+        chunk_read_op_fini(&r.op);
+        life_free(l);
+    }
+}
+END_TEST
+
 /* The chunk that waits for a repair fills the write buffer. The repair arrives before (0) or after (1) the merge begins to wait. */
 START_TEST(repair_overtakes_stalled_writes)
 {
@@ -708,6 +769,8 @@ int main(void)
     tcase_add_test(tc, trim_during_move);
     tcase_add_loop_test(tc, read_errors_pass, 0, MEANWHILE_CASES);
     tcase_add_test(tc, corrupt_lent_block);
+    tcase_add_loop_test(tc, hold_costs_no_space, 0, 2);
+    tcase_add_test(tc, trim_during_carry);
     tcase_add_loop_test(tc, repair_overtakes_stalled_writes, 0, 2);
     tcase_add_test(tc, each_generation_is_rechecked);
     tcase_add_loop_test(tc, power_fails_during_a_purge, 0, 4);

@@ -12,18 +12,20 @@
  * The write goes through the journal, so after a crash at any point the old bytes are either in the file or in the journal.
  *
  * A block that fails its checksum may become readable again, or be repaired from another replica. The merge therefore leaves its chunk
- * out, and keeps the journal, for as long as it can afford to. After that, or if the user's file has been deleted and is in no snapshot,
- * the history chunk records that this replica has lost that version, and the merge may overwrite the bytes. Any other error is returned to
- * the merge.
+ * out. When a checkpoint is due, it *carries* the chunk's pending data to the end of the journal, so that the wait costs no space. After
+ * ten minutes, or if the user's file has been deleted and is in no snapshot, the history chunk records that this replica has lost that
+ * version, and the merge may overwrite the bytes. Any other error is returned to the merge.
  */
 #include "storage/chunks/chunk_impl.h"
 
 #include <endian.h>
 
+#include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 
 #define HOLD_NS_MAX (600 * NS_PER_S)
+#define HELD_DIVISOR 2 /* Chunks that wait may take this fraction of the write buffer, so that other writes continue. */
 
 struct lent_move {
     struct chunk_store *cs;
@@ -70,12 +72,12 @@ static void written(struct chunk_write_op *op)
     finish(m, status);
 }
 
-/* Whether the journal may keep growing for the sake of a suspect block. A restart must be able to replay it. */
-static bool may_hold(const struct chunk_store *cs, struct chunk_history *history)
+/* Whether the chunk's pending data may keep waiting for the sake of a suspect block. */
+static bool may_hold(const struct chunk_store *cs, struct chunk *c)
 {
-    if (!history->held_until)
-        history->held_until = env_now(cs->env) + HOLD_NS_MAX;
-    return !cs_short(cs) && cs->replay_bytes <= cs->opt.memory.replay && env_now(cs->env) < history->held_until;
+    if (!c->older->held_until)
+        c->older->held_until = env_now(cs->env) + HOLD_NS_MAX;
+    return env_now(cs->env) < c->older->held_until && cs->held_bytes < cs->opt.memory.pending / HELD_DIVISOR;
 }
 
 /* Writes the blocks that were read. Those that are corrupt make the chunk wait, or are recorded as lost and are no longer lent. */
@@ -96,7 +98,7 @@ static void have_read(struct chunk_read_op *op)
 
             if (v->stub) /* It has been sealed meanwhile, and is no longer lent. */
                 continue;
-            if (v->kind == RUN_UNKNOWN && m->chunk->older && may_hold(m->cs, m->chunk->older) && TC_RULE(READ_ERROR_PASSES)) {
+            if (v->kind == RUN_UNKNOWN && m->chunk->older && may_hold(m->cs, m->chunk) && TC_RULE(READ_ERROR_PASSES)) {
                 status = status ? status : -TC_E_UNKNOWN_BLOCK;
                 continue;
             }
@@ -202,4 +204,74 @@ bool history_copy_lent(struct chunk_store *cs, struct chunk *c, void (*done)(voi
     m->read = (struct chunk_read_op){.items = m->reads, .n = m->n, .done = have_read};
     chunk_store_read(cs, &m->read);
     return true;
+}
+
+/* ---- carrying pending data ---- */
+
+struct carry {
+    uint32_t left;
+    int status;
+    void (*done)(void *arg, int status);
+    void *arg;
+};
+
+static void carried(void *arg, int status)
+{
+    struct carry *carry = arg;
+
+    carry->status = status < 0 ? status : carry->status;
+    if (--carry->left > 0)
+        return;
+    carry->done(carry->arg, carry->status);
+    free(carry);
+}
+
+/* The items count as superseded, because a newer write may be in flight. */
+static int carry_blocks(struct chunk_store *cs, const struct chunk *c, const uint32_t *blocks, uint32_t n, struct carry *carry)
+{
+    size_t len = REC_HEAD + (size_t)n * (REC_ITEM + 8 + BLOCK_SIZE);
+    uint8_t *record = tc_malloc(len), *item = record + REC_HEAD, *data = item + (size_t)n * (REC_ITEM + 8);
+
+    rec_put_head(record, REC_WRITE, (uint16_t)n);
+    rec_put_newer(record);
+    record[REC_AT_ROLE] = ROLE_CARRIED;
+    for (uint32_t i = 0; i < n; i++, item += REC_ITEM + 8, data += BLOCK_SIZE) {
+        const struct block *blk = &c->blocks[blocks[i]];
+
+        rec_put_item(item, &(struct rec_item){.key = c->key, .first = blocks[i], .count = 1, .vepoch = blk->vepoch, .vseq = blk->vseq,
+                                              .inl = true, .superseded = true});
+        put64(item + REC_ITEM, blk->sum);
+        memcpy(data, c->pend[blocks[i]].data, BLOCK_SIZE);
+    }
+    return rec_append_applied(cs, record, len, carried, carry);
+}
+
+int history_carry_pending(struct chunk_store *cs, const struct chunk *c, void (*done)(void *arg, int status), void *arg)
+{
+    uint32_t blocks[BLOCKS_PER_CHUNK], n = 0, max = record_blocks_max(cs);
+    struct carry *carry = tc_malloc(sizeof(*carry));
+    int r = -TC_E_NOENT;
+
+    *carry = (struct carry){.done = done, .arg = arg};
+    for (uint32_t b = 0; c->pend && b < c->n; b++) {
+        if (c->pend[b].buf)
+            blocks[n++] = b;
+    }
+    for (uint32_t i = 0; i < n && carry->status == 0; i += max) {
+        r = carry->status = carry_blocks(cs, c, blocks + i, MIN(max, n - i), carry);
+        carry->left += r == 0;
+    }
+    if (carry->left)
+        return 0;
+    free(carry);
+    return r;
+}
+
+bool history_wants_carried(struct chunk_store *cs, const struct chunk *c, const struct rec_item *it)
+{
+    struct block blk = chunk_block_get(c, it->first);
+
+    if (blk.kind == RUN_NONE)
+        return c->older && history_covers(cs, c, it->first, epoch_gen(it->vepoch));
+    return blk.vepoch > it->vepoch || (blk.vepoch == it->vepoch && blk.vseq >= it->vseq);
 }

@@ -261,6 +261,7 @@ struct chunk_store {
     bool stubs_used; /* A row has had a stub. */
     bool older_used; /* there are, or were, such */
     bool hold;       /* the round does not pass its position: chunk_history.c */
+    uint64_t held_bytes; /* pending data of the chunks that the latest round has left out for a suspect lent block */
 
     uint64_t applied; /* every record below is applied */
     uint64_t gc_cursor;
@@ -500,6 +501,10 @@ void history_row_decode(struct chunk *c, const uint8_t *p, uint32_t n, bool doub
 /* false: nothing is in the way of the chunk's pending data. Else @done follows: 0, and it is to be asked again.
  * UNKNOWN_BLOCK means that a lent block is unreadable for now, and the chunk has to wait for a later round. */
 bool history_copy_lent(struct chunk_store *cs, struct chunk *c, void (*done)(void *arg, int status), void *arg);
+/* Journals a waiting chunk's pending data again, so that a checkpoint may pass its records. Unless this fails, @done follows. */
+TC_MUST_CHECK int history_carry_pending(struct chunk_store *cs, const struct chunk *c, void (*done)(void *arg, int status), void *arg);
+/* Whether a replay has a use for such an item. A trim or a purge may have been in flight when it was written. */
+bool history_wants_carried(struct chunk_store *cs, const struct chunk *c, const struct rec_item *it);
 
 /* chunk_holes.c */
 void holes_note(struct chunk_store *cs, struct chunk *c);
@@ -546,7 +551,7 @@ enum { REC_WRITE = 1, REC_TRIM = 2, REC_DROP = 3, REC_FRAGMENT = 4, REC_SEAL = 5
 #define REC_AT_PURGE 4 /* This byte of the head moves the effect of a DROP into the WRITE that follows it (chunk_purge.c). */
 #define REC_AT_ROLE 5  /* This byte of a WRITE's head is an enum rec_role. Earlier releases ignore it. */
 #define REC_AT_MORE 6  /* This u16 of the head counts the records of the same purge that follow. */
-enum rec_role { ROLE_NONE, ROLE_VERDICTS, ROLE_PURGE_CONTINUED };
+enum rec_role { ROLE_NONE, ROLE_VERDICTS, ROLE_PURGE_CONTINUED, ROLE_CARRIED };
 #define REC_ITEM 80
 void rec_put_head(uint8_t *p, uint8_t type, uint16_t n);
 void rec_put_newer(uint8_t *p); /* it has what programs without snapshots would misread */

@@ -165,6 +165,33 @@ struct merge_way {
     struct chunk *chunk;
 };
 
+static bool flush_due(const struct chunk_store *cs);
+
+static void carried(void *arg, int status)
+{
+    struct merge *m = arg;
+
+    m->jobs--;
+    m->ways--;
+    m->cs->hold = m->cs->hold || status < 0;
+    merge_step(m);
+}
+
+/* The chunk's new data stays in the journal, and the other chunks proceed. */
+static void leave_out(struct merge *m, struct chunk *c)
+{
+    struct chunk_store *cs = m->cs;
+
+    m->held = true;
+    cs->held_bytes += (uint64_t)c->n_pend * BLOCK_SIZE;
+    if (!cs->hold && flush_due(cs) && history_carry_pending(cs, c, carried, m) == 0) {
+        m->jobs++;
+        m->ways++;
+    } else {
+        cs->hold = true;
+    }
+}
+
 static void way_made(void *arg, int status)
 {
     struct merge_way *way = arg;
@@ -174,8 +201,8 @@ static void way_made(void *arg, int status)
     free(way);
     m->jobs--;
     m->ways--;
-    if (status == -TC_E_UNKNOWN_BLOCK) { /* The chunk's new data stays in the journal, and the other chunks proceed. */
-        m->held = m->cs->hold = true;
+    if (status == -TC_E_UNKNOWN_BLOCK) {
+        leave_out(m, c);
     } else if (status < 0) {
         m->status = status;
         LOG_WARN("storage", "cannot copy blocks of an older generation; retrying", "err=%s", tc_error_name(status));
@@ -556,6 +583,7 @@ static void merge_start(struct chunk_store *cs)
     m->state = MERGE_FILES;
     m->pos = cs->applied;
     cs->hold = cs->checkpoint_late = false;
+    cs->held_bytes = 0;
     m->chunks = cs->dirty;
     m->n = cs->n_dirty;
     m->task.fn = merge_task;

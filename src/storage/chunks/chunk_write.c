@@ -601,11 +601,11 @@ static void resume_fire(struct env_timer *t)
 
 /*
  * While the merge waits for a corrupt block to be repaired (chunk_copy_on_write.c), the repair must not wait for memory that only the merge
- * frees. The excess is bounded, because the merge stops waiting when too much would have to be replayed.
+ * frees. The excess is bounded, because the merge stops waiting when too much data is pending.
  */
 static bool may_overtake(struct chunk_store *cs, const struct chunk_write_op *op)
 {
-    return cs->hold && !cs->merge && op->n && op->items[0].proven && chunk_store_unknown(cs, &op->items[0].key, NULL);
+    return cs->held_bytes && !cs->merge && op->n && op->items[0].proven && chunk_store_unknown(cs, &op->items[0].key, NULL);
 }
 
 static struct chunk_write_op *next_to_resume(struct chunk_store *cs)
@@ -614,7 +614,7 @@ static struct chunk_write_op *next_to_resume(struct chunk_store *cs)
 
     if (!op || fits(cs, op) || cs->failed)
         return op;
-    if (!cs->hold)
+    if (!cs->held_bytes)
         return NULL;
     while (op && !may_overtake(cs, op))
         op = op->next;
