@@ -13,6 +13,7 @@
 #include "common/store/aside.h"
 #include "common/wire/probes.h"
 #include "common/wire/recovery.h"
+#include "meta/replica/raft_wire.h"
 #include "meta/replica/replica.h"
 #include "meta/replica/replica_disk.h"
 #include "meta/replica/replica_probes.h"
@@ -684,6 +685,56 @@ START_TEST(first_segment_lost)
     ck_assert_int_eq(vfs_unlink(v, "meta/log-1/0000000000000001.seg"), 0);
     ck_assert_int_eq(vfs_list(v, "meta/log-1", see_segment, (char[64]){0}), 1);
     boots_damaged(m);
+    settle();
+    world_end();
+}
+END_TEST
+
+/* Whether server @m tells a candidate in @term that it was abandoned. It would otherwise answer with its own term. */
+static bool rejects_as_abandoned(struct member *m, uint64_t term)
+{
+    struct raft_msg msg = {.type = RAFT_MSG_PREVOTE, .from = m->id % MEMBERS + 1, .to = m->id, .term = term};
+    struct buf *payload, *head = raft_wire_encode(&msg, &(struct raft_wire_sender){.cluster = 77}, &payload);
+    struct wire_header h;
+    struct slice body;
+    bool abandoned;
+
+    ck_assert_int_eq(wire_check_frame(slice_of(head->data, head->len), &h, &body), 0);
+    abandoned = replica_recv(m->r, &h, body, payload);
+    buf_unref(head);
+    return abandoned;
+}
+
+/* A server that has lost its log (0) or its whole disk (1) never has the recovered cluster's term without knowing whom to hide it from. */
+START_TEST(term_stays_hidden_without_a_log)
+{
+    struct member *m;
+    uint64_t up_to;
+
+    world_new(23, true);
+    m = leader();
+    up_to = replica_term(m->r);
+    kill_member(m);
+    (void)wait_leader();
+    boot(m);
+    settle();
+    for (int i = 0; i < MEMBERS; i++)
+        replica_set_abandoned(members[i].r, up_to);
+    run_ms(200);
+    m = &members[leader()->id % MEMBERS];
+    kill_member(m);
+    sim_disk_reopen(sim_node_disk(m->node));
+    if (_i)
+        sim_disk_erase(sim_node_disk(m->node));
+    else
+        remove_dir(sim_disk_vfs(sim_node_disk(m->node)), "meta/log-1");
+    damage_expected = true;
+    boot(m);
+    for (int ms = 0; ms < 2000; ms += 5) {
+        ck_assert(replica_term(m->r) <= up_to || rejects_as_abandoned(m, up_to));
+        run_ms(5);
+    }
+    ck_assert_uint_gt(replica_term(m->r), up_to);
     settle();
     world_end();
 }
@@ -1395,6 +1446,7 @@ int main(void)
     tcase_add_test(tc, lost_disk_and_power);
     tcase_add_loop_test(tc, damage, 0, (int)ARRAY_SIZE(damages));
     tcase_add_test(tc, damaged_log);
+    tcase_add_loop_test(tc, term_stays_hidden_without_a_log, 0, 2);
     tcase_add_test(tc, first_segment_lost);
     tcase_add_loop_test(tc, reads_itself, 0, 5);
     tcase_add_test(tc, aside_through_power_loss);

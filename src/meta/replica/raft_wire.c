@@ -116,7 +116,8 @@ struct buf *raft_wire_encode(const struct raft_msg *m, const struct raft_wire_se
 {
     struct raft_wire w = {.type = m->type, .from = m->from, .to = m->to, .term = m->term, .database = m->database,
                           .incarnation = m->incarnation, .level = from->level, .need = from->need, .clock = from->clock,
-                          .full = from->full, .clock_off = from->clock_off, .clock_error = from->clock_error};
+                          .full = from->full, .clock_off = from->clock_off, .clock_error = from->clock_error,
+                          .abandoned_up_to = from->abandoned_up_to};
     struct wire_header h = {.kind = WIRE_NOTICE, .cluster = from->cluster,
                             .type = from->need > LEVEL_RELEASED ? MSG_RAFT_RAISED : MSG_RAFT};
     uint8_t config[RAFT_CONFIG_BYTES_MAX];
@@ -274,6 +275,7 @@ int raft_wire_decode(struct slice body, const struct buf *payload,
     scratch->endpoint = w.endpoint;
     scratch->level = MAX(w.level, (uint32_t)LEVEL_RELEASED);
     scratch->need = w.need;
+    scratch->abandoned_up_to = w.abandoned_up_to;
     scratch->clock = w.clock;
     scratch->full = w.full;
     scratch->clock_off = w.clock_off;

@@ -51,7 +51,8 @@
     F(u64, clock_error, 37, false) /* ... give or take so much; 0: it does not know */                  \
     F(boolean, rolled_back, 38, false) /* the receiver has lost entries that it acknowledged ... */ \
     F(u64, rolled_back_incarnation, 39, false) /* ... in this incarnation */ \
-    F(u32, database, 40, false) /* of the sender; enum raft_database */
+    F(u32, database, 40, false) /* of the sender; enum raft_database */ \
+    F(u64, abandoned_up_to, 41, false) /* the highest term of abandoned servers (PROTOCOL 1.11) */
 WIRE_DECLARE(raft_wire, RAFT_WIRE)
 
 enum { RAFT_WIRE_ENTRY_HEADER = 16 };
@@ -65,6 +66,7 @@ struct raft_wire_sender {
     bool full; /* its disk */
     int64_t clock_off; /* of whom it is sent to */
     uint64_t clock_error;
+    uint64_t abandoned_up_to;
 };
 /* Returns: *ret_payload is a new reference or NULL. */
 struct buf *raft_wire_encode(const struct raft_msg *m, const struct raft_wire_sender *from, struct buf **ret_payload);
@@ -81,6 +83,7 @@ struct raft_wire_scratch {
     bool full;                /* the sender's disk */
     int64_t clock_off;        /* of this member, as the sender found */
     uint64_t clock_error;
+    uint64_t abandoned_up_to;
 };
 /* Errors: BAD_MESSAGE. */
 TC_MUST_CHECK int raft_wire_decode(struct slice body, const struct buf *payload,

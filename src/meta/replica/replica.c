@@ -24,7 +24,7 @@ static void replica_send(struct replica *r, const struct raft_msg *m)
 {
     struct replica_peer_link *l = replica_link(r, m->to);
     struct raft_wire_sender from = {.cluster = r->state.cluster, .level = r->level_known, .need = r->level,
-                                    .clock = env_realtime(r->env), .full = r->full};
+                                    .clock = env_realtime(r->env), .full = r->full, .abandoned_up_to = r->state.abandoned_up_to};
     struct buf *payload;
     struct buf *head;
 
@@ -235,6 +235,8 @@ bool replica_recv(struct replica *r, const struct wire_header *h, struct slice b
         return false;
     if (!level_fits(r, l, m.from))
         return false;
+    if (m.term > r->scratch.abandoned_up_to) /* A server must not learn the recovered cluster's term without this. */
+        replica_set_abandoned(r, r->scratch.abandoned_up_to);
     replica_link_received(r, l, &m, r->scratch.endpoint);
     l->heard_at = env_now(r->env);
     replica_clock_heard(r, l, &m);

@@ -225,8 +225,9 @@ int replica_log_open(struct replica *r, char *why, size_t why_size)
         if (err < 0)
             return err;
     }
-    if (s.last == 0)
-        r->state.abandoned_up_to = 0; /* It may join a cluster that loads a dump, which starts with low terms. */
+    /* It may join a cluster that loads a dump, which starts with low terms. So it forgets the term that it could no longer hide. */
+    if (s.last == 0 && r->state.abandoned_up_to)
+        r->state = (struct replica_state){.seq = r->state.seq, .id = r->id, .cluster = r->state.cluster};
     if (s.last == 0 && r->state.incarnation == 0) {
         /* A format that did not come to its end, or a log that was emptied: no voter either way. */
         r->state.incarnation = fresh_incarnation(r);
