@@ -91,6 +91,7 @@ storage_lib = static_library('tc_storage', files(
   'stripes/audit.c',
   'stripes/finder.c',
   'stripes/finder_batch.c',
+  'stripes/finder_notices.c',
   'stripes/finder_pace.c',
   'stripes/finder_rounds.c',
   'stripes/seal.c',

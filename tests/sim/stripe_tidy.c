@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/base/block_checksum.h"
+#include "common/wire/migration.h"
 #include "meta/class/class.h"
 #include "sim/stripe_oracle.h"
 #include "storage/server/server_int.h"
@@ -106,7 +107,7 @@ static bool may_stay(const struct audit *a, struct layout_shape shape, uint32_t 
 
 static void check_span(struct audit *a, struct fragment_key key)
 {
-    const struct layout *l = layout_of_class(a->classes, fsm_class_of(a->state, key.ino));
+    const struct layout *l = layout_of_class(a->classes, fsm_class_due(a->state, key.ino) & ~CLASS_PROVISIONAL);
     uint32_t missing = 0, last = 0;
     struct seen_span span;
 
@@ -237,7 +238,7 @@ static bool is_replaced(const struct audit *a, const struct known_stripe *st, co
 /* A version is not dead for as long as a replica has it. */
 static const char *why_surplus(const struct audit *a, const struct known_stripe *st, const struct layout *l)
 {
-    const struct layout *wanted = layout_of_class(a->classes, fsm_class_of(a->state, st->key.ino));
+    const struct layout *wanted = layout_of_class(a->classes, fsm_class_due(a->state, st->key.ino) & ~CLASS_PROVISIONAL);
     struct seen_span span = probe_span(a->c, a->state, st->key.ino, st->key.span);
     bool needed = false;
 

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "common/auth/rights.h"
+#include "common/wire/class_notices.h"
 #include "common/wire/class_preview.h"
 #include "common/wire/clients.h"
 #include "common/wire/clock.h"
@@ -105,6 +106,7 @@ static const struct {
     {MSG_NOTIFY_SYNC, 's'},    {MSG_NOTIFY_TEST, 'o'},
     {MSG_POLL_SIZES, 'r'},
     {MSG_CLIENT_LIST, 'r'},    {MSG_CLIENT_EVICT, 'o'},   {MSG_EVICT_PROGRESS, 'o'},
+    {MSG_CLASS_NOTICES, 's'},
 };
 
 static void judge(uint32_t type, const void *msg, char least)
@@ -275,6 +277,7 @@ static const struct {
     {MSG_CLIENT_LIST, "-"},
     {MSG_CLIENT_EVICT, "-"},
     {MSG_EVICT_PROGRESS, "-"},
+    {MSG_CLASS_NOTICES, "-"},
 };
 
 static int ask_as_sharer(uint32_t type, const void *msg)

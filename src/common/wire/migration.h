@@ -4,7 +4,10 @@
 
 #include "common/wire/classes.h"
 
-/* In ino_check_res.classes, this bit marks an upload that has yet to be renamed to its directory (PROTOCOL 23.5). */
+/*
+ * In ino_check_res.classes, this bit marks an upload that has yet to be renamed to its directory. Without a class, it marks a file whose
+ * class is undecided (PROTOCOL 23.5).
+ */
 #define CLASS_PROVISIONAL (UINT64_C(1) << 63)
 
 #define LAYOUT_REPORT(F, S, L) \

@@ -12,6 +12,7 @@
 #include "common/wire/stripe_audit.h"
 #include "common/wire/activity.h"
 #include "common/wire/class_admin.h"
+#include "common/wire/class_notices.h"
 #include "common/wire/class_preview.h"
 #include "common/wire/clients.h"
 #include "common/wire/clock.h"
@@ -130,6 +131,8 @@ WIRE_DEFINE(migration_report, MIGRATION_REPORT)
 WIRE_DEFINE(class_req, CLASS_REQ)
 WIRE_DEFINE(class_candidate, CLASS_CANDIDATE)
 WIRE_DEFINE(class_preview_res, CLASS_PREVIEW_RES)
+WIRE_DEFINE(class_notices_req, CLASS_NOTICES_REQ)
+WIRE_DEFINE(class_notices_res, CLASS_NOTICES_RES)
 WIRE_DEFINE(cmd_class, CMD_CLASS_FIELDS)
 WIRE_DEFINE(empty_layout, EMPTY_LAYOUT)
 WIRE_DEFINE(cmd_layouts, CMD_LAYOUTS_FIELDS)
@@ -428,6 +431,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_CLIENT_LIST, "CLIENT_LIST", ANY(client_req), ANY(client_list_res), NULL, RIGHT_READ},
     {MSG_CLIENT_EVICT, "CLIENT_EVICT", ANY(client_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_EVICT_PROGRESS, "EVICT_PROGRESS", ANY(evict_progress), ANY(evict_progress), NULL, RIGHT_ADMIN},
+    {MSG_CLASS_NOTICES, "CLASS_NOTICES", ANY(class_notices_req), ANY(class_notices_res), NULL, RIGHT_SERVERS},
     {CMD_GENESIS, "CMD_GENESIS", ANY(genesis), NULL, NULL, RIGHT_SERVERS},
     {CMD_SESSION_EXPIRE, "CMD_SESSION_EXPIRE", ANY(cmd_sessions), NULL, NULL, RIGHT_SERVERS},
     {CMD_REAP, "CMD_REAP", ANY(cmd_reap), NULL, NULL, RIGHT_SERVERS},
@@ -447,6 +451,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {CMD_CLASS, "CMD_CLASS", ANY(cmd_class), NULL, NULL, RIGHT_SERVERS},
     {CMD_LAYOUTS, "CMD_LAYOUTS", ANY(cmd_layouts), NULL, NULL, RIGHT_SERVERS},
     {CMD_CLOCK, "CMD_CLOCK", ANY(clock_req), NULL, NULL, RIGHT_SERVERS},
+    {CMD_RECLASSIFY, "CMD_RECLASSIFY", ANY(empty_msg), NULL, NULL, RIGHT_SERVERS},
     {CMD_LOAD, "CMD_LOAD", ANY(load_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_LEVEL, "CMD_LEVEL", ANY(cmd_level), NULL, NULL, RIGHT_SERVERS},
     {CMD_KEYS, "CMD_KEYS", ANY(cluster_keys), NULL, NULL, RIGHT_SERVERS},
@@ -704,6 +709,8 @@ static const struct wire_schema *const schemas[] = {
     ANY(class_req),
     ANY(class_candidate),
     ANY(class_preview_res),
+    ANY(class_notices_req),
+    ANY(class_notices_res),
     ANY(cmd_class),
     ANY(empty_layout),
     ANY(cmd_layouts),

@@ -1526,7 +1526,9 @@ WIRE_DECLARE(gc_item, GC_ITEM)
     F(boolean, retains, 30, false) /* a shortage could cost trash or scheduled snapshots */    \
     F(boolean, reclaims, 31, false) /* the leader will expire some for a write that waits */ \
     F(boolean, gc_more, 32, false) /* More trims are waiting, so the node sends its next heartbeat as soon as it has done these. */ \
-    S(survival, promised, 36, false) /* of the placement table (PROTOCOL 6.14) */
+    S(survival, promised, 36, false) /* of the placement table (PROTOCOL 6.14) */ \
+    F(u64, class_notices, 40, false) /* the number of the last notice of a changed class (PROTOCOL 23.18) */ \
+    F(boolean, reclassifying, 41, false) /* Earlier changes may cause further notices. */
 WIRE_DECLARE(store_beat_res, STORE_BEAT_RES)
 
 #define INO_CHECK_REQ(F, S, L)                                                                 \

@@ -8,6 +8,9 @@
 #include "common/wire/class_preview.h"
 #include "meta/feature.h"
 
+#define UNSTRIPED_MAX (UINT64_C(64) << 10) /* Files of up to this size stay in the default class. */
+
+struct class_notices_res;
 struct dir_settings;
 struct inode;
 
@@ -54,12 +57,42 @@ int class_assign(struct fsm *f, uint64_t ino, uint64_t id);
 void class_name_deleted(struct fsm *f, struct inode *in, const struct inode *dir);
 /* Adds the class of @dir, which is NULL if it no longer exists. The name is valid until the next entry. */
 void class_describe(struct fsm *f, const struct inode *dir, struct dir_settings *out);
-/* The class of a file or directory, which it inherits through its home. */
-uint64_t fsm_class_of(struct fsm *f, uint64_t ino);
-/* Whether that class, or the default class if @ino is 0, may use one of @kinds. That has a bit for each enum disk_kind, and 0 means all. */
+/* Whether the class of @ino, or the default class for 0, may use one of @kinds. That has a bit for each enum disk_kind, and 0 means all. */
 bool fsm_class_uses(struct fsm *f, uint64_t ino, unsigned kinds);
-/* Whether the file is in the directory in which gateways assemble uploads. */
-bool fsm_is_upload(struct fsm *f, uint64_t ino);
+
+/* ---- fsm_class_claims.c ---- */
+
+/* The class of a directory, or the safest class among the names of a file. */
+uint64_t fsm_class_of(struct fsm *f, uint64_t ino);
+/* The class that the blocks of @ino are to have, for its clones too, in the form of ino_check_res.classes. */
+uint64_t fsm_class_due(struct fsm *f, uint64_t ino);
+/* Whether the empty file @in could not get its class if it shared the @size bytes of @file. */
+bool class_forbids_clone(struct fsm *f, const struct inode *in, uint64_t file, uint64_t size);
+
+/* ---- fsm_reclassify.c ---- */
+
+/* Call these after @in has got a name in @to, and after it has lost one in @dir. @from is NULL unless it has moved. */
+void class_name_added(struct fsm *f, struct inode *in, const struct inode *from, const struct inode *to);
+void class_link_changed(struct fsm *f, const struct inode *in, const struct inode *dir, bool was_listed);
+/* The inode has lost its base, or one of its pre-images. */
+void class_released(struct fsm *f, uint64_t ino);
+/* Call this at the end of every entry, before usage_finish(). */
+void reclassify_finish(struct fsm *f);
+int op_reclassify(struct fsm *f, const struct empty_msg *cmd);
+
+struct reclassify_state {
+    uint64_t notices;
+    bool undecided; /* The classes of shared blocks are being determined. */
+    bool has_work;  /* for CMD_RECLASSIFY */
+};
+struct reclassify_state fsm_reclassify_state(struct fsm *f);
+TC_MUST_CHECK int fsm_class_notices(struct fsm *f, uint64_t after, struct wire_arena *a, struct class_notices_res *out);
+
+/* ---- server_reclassify.c ---- */
+
+void reclassify_tick(struct meta_server *s);
+void reclassify_beat(struct meta_server *s, struct store_beat_res *res);
+void class_notices_request(struct meta_server *s, const struct request *q);
 
 /* ---- fsm_cluster.c ---- */
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The classes of directories, and how files inherit them (PROTOCOL 23.5). A file's own class_id counts only while it has no home. */
-#include "meta/class/class.h"
-#include "meta/fsm/fsm_int.h"
+#include "meta/class/reclassify_int.h"
 #include "meta/versions/version_rows.h"
 
 #define UPLOADS_NAME ".tercet" /* in the root, or in the top directory of a share */
 enum { UPLOADS_DEPTH = 3 };    /* The deepest files are those in .tercet/s3/ID. */
+enum { RETAINED_DEPTH = 32 };  /* Below more deleted directories than this, a deleted file stays as it is. */
 
 /* Clients do not cache a directory's class, so this recalls no lease. */
 int class_assign(struct fsm *f, uint64_t ino, uint64_t id)
@@ -18,37 +18,60 @@ int class_assign(struct fsm *f, uint64_t ino, uint64_t id)
         return -TC_E_NOTDIR;
     dir_skips_end(f, dir);
     class_dir_set(f, dir, id);
+    if (dir->size || dir->version_rows)
+        reclassify_all(f);
     return 0;
 }
 
-/* Returns the class that @dir or its nearest ancestor was given, or 0. A directory in the trash keeps its former parent. */
-static uint64_t class_given(struct fsm *f, const struct inode *dir)
+static uint64_t class_recorded(const struct inode *dir)
 {
-    while (dir && !dir->class_id && dir->parent && dir->ino != INO_ROOT)
-        dir = dir_skip(f, fsm_inode_get(f, dir->parent), 0);
-    if (!dir || !dir->class_id)
-        dir = fsm_inode_get(f, INO_ROOT);
-    return dir ? dir->class_id : 0;
+    return dir->class_id ? dir->class_id : dir->deleted_class;
 }
 
-static uint64_t class_inherited(struct fsm *f, const struct inode *in)
+/* Returns the class that @dir or its nearest ancestor was given, or 0. */
+static uint64_t class_given(struct fsm *f, const struct inode *dir)
+{
+    while (dir && !class_recorded(dir) && dir->parent && dir->ino != INO_ROOT)
+        dir = dir_skip(f, fsm_inode_get(f, dir->parent), 0);
+    if (!dir || !class_recorded(dir))
+        dir = fsm_inode_get(f, INO_ROOT);
+    return dir ? class_recorded(dir) : 0;
+}
+
+uint64_t class_of_dir(struct fsm *f, const struct inode *dir)
+{
+    return class_resolve(f, class_given(f, dir));
+}
+
+uint64_t class_of_home(struct fsm *f, const struct inode *in)
 {
     struct version_key key;
 
-    if (!in || S_ISDIR(in->mode))
-        return class_given(f, in);
+    if (S_ISDIR(in->mode))
+        return class_of_dir(f, in);
     if (in->home)
-        return class_given(f, fsm_inode_get(f, in->home));
+        return class_of_dir(f, fsm_inode_get(f, in->home));
     if (in->version && version_key_of(f, in, &key))
-        return class_given(f, key.root);
-    return in->class_id ? in->class_id : class_given(f, NULL);
+        return class_of_dir(f, key.root);
+    return in->class_id ? class_resolve(f, in->class_id) : class_of_dir(f, NULL);
 }
 
-uint64_t fsm_class_of(struct fsm *f, uint64_t ino)
+uint64_t class_of_retained(struct fsm *f, uint64_t ino)
 {
-    struct inode room;
+    struct inode old;
 
-    return f->classes ? class_resolve(f, class_inherited(f, ino_is_view(ino) ? NULL : inode_peek(f, ino, &room))) : CLASS_DEFAULT;
+    if (!f->past || ino_is_view(ino) || !preimage_last_inode(f, ino, &old))
+        return 0;
+    for (unsigned depth = 0; depth < RETAINED_DEPTH; depth++) {
+        const uint64_t above = S_ISDIR(old.mode) ? old.parent : old.home;
+        const struct inode *dir = above ? fsm_inode_get(f, above) : NULL;
+
+        if (class_recorded(&old) && (S_ISDIR(old.mode) || !above))
+            return class_resolve(f, class_recorded(&old));
+        if (dir || !above || !preimage_last_inode(f, above, &old))
+            return class_of_dir(f, dir);
+    }
+    return CLASS_DEFAULT;
 }
 
 static bool is_among(uint32_t disks, unsigned kinds)
@@ -70,26 +93,29 @@ bool fsm_class_uses(struct fsm *f, uint64_t ino, unsigned kinds)
     return id == CLASS_DEFAULT && is_among(f->classes->default_disks, kinds);
 }
 
-bool fsm_is_upload(struct fsm *f, uint64_t ino)
+bool holds_uploads(struct fsm *f, const struct inode *dir)
 {
-    struct inode room;
-    const struct inode *in = ino_is_view(ino) ? NULL : inode_peek(f, ino, &room);
     struct dslot slot;
 
-    for (unsigned depth = 0; in && in->home && depth <= UPLOADS_DEPTH; depth++) {
-        const struct inode *home = fsm_inode_get(f, in->home);
+    for (unsigned depth = 0; dir && dir->home && depth < UPLOADS_DEPTH; depth++) {
+        const struct inode *home = fsm_inode_get(f, dir->home);
 
+        if (ino_share(dir->ino) != ino_share(dir->home))
+            return false;
         if (home && (home->ino == INO_ROOT || ino_share(home->ino) != ino_share(home->parent)))
-            return depth > 0 && dslot_find(f, in->home, wire_str_of(UPLOADS_NAME), &slot) == 0 && slot.ino == in->ino;
-        in = home;
+            return dslot_find(f, dir->home, wire_str_of(UPLOADS_NAME), &slot) == 0 && slot.ino == dir->ino;
+        dir = home;
     }
     return false;
 }
 
+/* A tree that enters the trash whole gets the root as its parent, so it could no longer inherit its class. */
 void class_name_deleted(struct fsm *f, struct inode *in, const struct inode *dir)
 {
     if (f->classes && S_ISREG(in->mode) && in->nlink == 1)
         in->class_id = class_given(f, dir);
+    else if (claims_enabled(f) && S_ISDIR(in->mode))
+        in->deleted_class = class_given(f, dir);
 }
 
 void class_describe(struct fsm *f, const struct inode *dir, struct dir_settings *out)

@@ -1,15 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stores the classes. One row has everything but the tables, and each layout's table has a row, so that a move rewrites only that. */
-#include "meta/class/class.h"
-#include "meta/fsm/fsm_int.h"
+#include "meta/class/reclassify_int.h"
 
-enum class_row { ROW_CLASSES, ROW_LAYOUT, ROW_FORWARD, ROW_DIRECTORY };
 enum { FORWARDS_MAX = 64 }; /* A longer chain of removed classes ends in the default class, which moves no data. */
-
-static struct key class_key(enum class_row row, uint64_t id)
-{
-    return key_u64x2(TAB_CLASS, row, id);
-}
 
 const struct classes *fsm_classes(const struct fsm *f)
 {

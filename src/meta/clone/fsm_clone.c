@@ -7,6 +7,7 @@
  * Neither file may be under a write lease or await recovery, and both must be in the same share (keys/keys.h). Whatever cannot be cloned is
  * refused with OPNOTSUPP, and the client then copies the bytes instead.
  */
+#include "meta/class/class.h"
 #include "meta/clone/clone_int.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/versions.h"
@@ -36,7 +37,7 @@ static int clone_from(struct fsm *f, struct inode *in, uint64_t file, const stru
     if (r < 0)
         return r;
     if (in->size == 0) {
-        state = state_keep(f, file, from, STATE_COPY, NULL, NULL);
+        state = class_forbids_clone(f, in, file, from->size) ? NULL : state_keep(f, file, from, STATE_COPY, NULL, NULL);
         if (!state)
             return -TC_E_OPNOTSUPP;
         epoch_next(f, in);

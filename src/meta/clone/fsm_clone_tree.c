@@ -16,6 +16,7 @@
  * A user other than root must own both the source and the future parent. Files share their blocks with the source, and inode_cloned(),
  * which clones one inode, also serves to restore a file from a snapshot. If an entry cannot be cloned, the reply names it.
  */
+#include "meta/class/class.h"
 #include "meta/clone/clone_int.h"
 
 #define STEP_NAMES 256u               /* the most directory entries per log entry, and the only limit below LEVEL_BOUNDED */
@@ -327,6 +328,7 @@ static int begin(struct fsm *f, const struct clone_tree_req *req)
         return r;
     s = s ? s : snapshot_live(f, fsm_snapshots_made(f));
     root = inode_like(f, from);
+    class_name_deleted(f, root, to); /* Its files have their future class from the start. */
     res.id = trash_tree(f, to, req->name, root, f->now + BEGUN_NS, NULL);
     trash_added(to); /* The clone is not part of any run of deletions in that directory. */
     work_put(f, work_key(root, ROW_SNAPSHOT, 0), s->k, 0);

@@ -17,6 +17,7 @@
 #include "meta/clone/clone_int.h"
 
 #include "common/base/test_rules.h"
+#include "meta/class/class.h"
 
 #define HOUR_NS (3600 * NS_PER_S)
 #define CUTS_PER_HOUR 60u /* Below LEVEL_RETENTION, a file with this many new states gets none from a truncate. */
@@ -289,6 +290,7 @@ void base_drop(struct fsm *f, struct inode *in)
     if (f->snapshots)
         preimage_save_inode(f, in); /* The pre-image must take its reference before this one is dropped. */
     in->base = (struct inode_base){0};
+    class_released(f, in->ino);
     state->state.holders--;
     state_left(f, state);
 }

@@ -63,12 +63,14 @@ void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const 
     if (S_ISDIR(in->mode))
         trash_dir_named(f, in);
     write_once_note(f, in);
+    class_name_added(f, in, from ? from->dir : NULL, to->dir);
     if (!to->reused || (from && from->reused)) /* otherwise dentry_remove() follows for the inode that is replaced */
         trash_added(to->dir);
 }
 
 void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, const struct deletion *how)
 {
+    const bool listed = in->listed;
     uint32_t nlink = in->nlink;
 
     ASSERT(nlink > 0);
@@ -85,6 +87,7 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
         dslot_del(f, e->dir->ino, e->cookie, 0);
     parent_update(f, in, e->dir, NULL);
     usage_name_gone(f, e->dir, e->cookie, in);
+    class_link_changed(f, in, e->dir, listed);
     ns_count_entry(&in->ns, &e->dir->ns, NULL);
     if (how->tree) {
         in->nlink = nlink; /* it keeps its entries */

@@ -8,6 +8,7 @@
 
 #include "common/base/steps.h"
 #include "common/base/test_rules.h"
+#include "common/wire/class_notices.h"
 #include "meta/events/events.h"
 #include "meta/fsm/fsm_expiry.h"
 #include "meta/fsm/fsm_recovery.h"
@@ -307,6 +308,7 @@ static int op_level(struct fsm *f, const struct cmd_level *cmd)
     X(CMD_REPLICATION,    replication_req,    op_replication) \
     X(CMD_CLASS,          cmd_class,          op_class) \
     X(CMD_LAYOUTS,        cmd_layouts,        op_layouts) \
+    X(CMD_RECLASSIFY,     empty_msg,          op_reclassify) \
     X(CMD_STORE_ADMIN,    node_admin_req,     op_store_admin) \
     X(CMD_LOAD,           load_req,           op_load) \
     X(CMD_LEVEL,          cmd_level,          op_level) \
@@ -401,6 +403,7 @@ int fsm_apply(struct fsm *f, uint64_t index, uint64_t term, struct slice entry,
             apply_command(f, &cmd);
     }
     map_finish(f);
+    reclassify_finish(f);
     usage_finish(f);
     inode_flush(f);
     if (f->past)

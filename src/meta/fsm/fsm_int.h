@@ -157,7 +157,8 @@ struct dir_shortcut {
     X(20, revoked_session)     /* the last session whose write lease or delegation was revoked (fsm_resend.c) */ \
     X(21, revoked_incarnation) /* its first incarnation that does not rely on that lease */ \
     X(22, revoked_grant)       /* the change number of the entry that had granted it */ \
-    X(23, revoked_changes)     /* what other sessions have changed since */
+    X(23, revoked_changes)     /* what other sessions have changed since */ \
+    X(24, deleted_class)       /* a deleted directory: the storage class that it had inherited */
 #define INODE_EXTENSION_MEMBER(tag, member) uint64_t member;
 
 struct inode {
@@ -317,6 +318,7 @@ struct fsm {
     struct keylist *keys;
     struct classes *classes;
     bool classes_dirty;
+    struct class_changes *class_changes; /* of the entry being applied, or NULL (class/fsm_reclassify.c) */
     struct quota_state *quota;
     struct trash_state *trash;
     struct retention_state *retention;

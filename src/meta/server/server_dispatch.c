@@ -5,6 +5,7 @@
  * Requests for the leader that arrive between its election and its first applied entry, or while its lease is
  * unsure, are held and dispatched when it is ready; they are redirected when it stops to lead.
  */
+#include "common/wire/class_notices.h"
 #include "meta/server/server_expiry.h"
 #include "meta/class/class.h"
 #include "meta/owners/owners.h"
@@ -219,6 +220,9 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
     case MSG_CLASS_PREVIEW:
         class_preview_request(s, q);
         break;
+    case MSG_CLASS_NOTICES:
+        class_notices_request(s, q);
+        break;
     case MSG_REPLICATION:
         replication_request(s, q);
         break;
@@ -376,7 +380,7 @@ static void bad_message(struct meta_server *s, uint64_t peer, const struct wire_
 
 static bool for_storage_nodes(uint16_t type)
 {
-    if (type == MSG_CLOCK || type == MSG_CLOCK_CHANGE)
+    if (type == MSG_CLOCK || type == MSG_CLOCK_CHANGE || type == MSG_CLASS_NOTICES)
         return false;
     return type >= MSG_WRITE && type != MSG_SCRUB && type != MSG_BACKUP && type != MSG_RISK_SCAN && type != MSG_ABANDON_NODES &&
            type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT && type != MSG_FILES_OF && type != MSG_SECRETS && type != MSG_POLL_SIZES &&

@@ -187,7 +187,7 @@ struct lead {
     uint64_t sweep_at;
     uint32_t sweeps; /* that have ended */
     uint64_t unclean_seen, unclean_count;
-    struct proposal pg_update, gc_trim, first_table, layouts;
+    struct proposal pg_update, gc_trim, first_table, layouts, reclassify;
     uint64_t table_wait_since;
     /* server_placement.c */
     struct table_plan *plans; /* server_table_plans.c */

@@ -402,11 +402,8 @@ static void classes_of_inos(struct meta_server *s, const struct ino_check_req *r
     struct wire_u64s *classes = &res->classes;
 
     classes->items = wire_arena_alloc(&s->arena, (req->inos.n + 1) * sizeof(*classes->items));
-    for (; classes->items && classes->n < req->inos.n && work_left(&budget); classes->n++) {
-        const uint64_t ino = req->inos.items[classes->n];
-
-        classes->items[classes->n] = fsm_class_of(s->fsm, ino) | (fsm_is_upload(s->fsm, ino) ? CLASS_PROVISIONAL : 0);
-    }
+    for (; classes->items && classes->n < req->inos.n && work_left(&budget); classes->n++)
+        classes->items[classes->n] = fsm_class_due(s->fsm, req->inos.items[classes->n]);
 }
 
 static void ino_check(struct meta_server *s, struct request *q)

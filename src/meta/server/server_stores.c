@@ -344,6 +344,7 @@ void store_beat(struct meta_server *s, const struct request *q)
         ready_take(s, h, req);
         placement_ready(s);
     }
+    reclassify_beat(s, &res);
     res.sharing = sharing(s, h);
     res.draining = st->admin == STORE_DRAIN;
     promises_beat(s, &res);
@@ -426,6 +427,7 @@ void stores_tick(struct meta_server *s)
         gc_tick(s);
         migration_tick(s);
         layouts_tick(s);
+        reclassify_tick(s);
     }
 }
 

@@ -16,6 +16,7 @@
  * All metadata servers must store the same pre-images. Nothing here may therefore depend on the contents of a cache, except where the
  * database would give the same answer.
  */
+#include "meta/class/class.h"
 #include "meta/snapshot/snapshot_int.h"
 
 #define FORM 1
@@ -185,6 +186,23 @@ static struct kv_iter *last_before(struct fsm *f, struct row_bounds *bounds, con
     if (kv_iter_valid(it))
         kv_iter_seek_before(it, key_slice(&bounds->to));
     return it;
+}
+
+bool preimage_last_inode(struct fsm *f, uint64_t ino, struct inode *out)
+{
+    const struct key row = key_u64(TAB_INODE, ino);
+    struct row_bounds bounds;
+    struct kv_iter *it = last_before(f, &bounds, &row, KEPT_END);
+    struct viewers viewers;
+    bool found = false;
+    struct slice old;
+
+    if (kv_iter_valid(it) && !(preimage_decode(kv_iter_value(it), &viewers, &found, &old) && (!found || inode_decode(old, ino, out)))) {
+        io_fail(f, -TC_E_DAMAGED);
+        found = false;
+    }
+    row_iter_end(f, it);
+    return found;
 }
 
 static struct newest_preimage newest_stored(struct fsm *f, uint64_t ino)
@@ -556,6 +574,7 @@ static void sweep_one(struct fsm *f, struct kv_iter *it, uint32_t k, const struc
             cached->kept = 0;
         if (!older) { /* Otherwise nothing was written between the two snapshots. */
             data_swept(f, ino, k, old);
+            class_released(f, ino);
             base_row_kept(f, old, false);
         }
     }

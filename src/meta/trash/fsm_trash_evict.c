@@ -21,7 +21,6 @@
 #define SMALL_DIVISOR 8u  /* an entry is small below this fraction of the directory's average */
 /* A file weighs at least its size up to here, because its block count omits what a dead client wrote and the inodes of sparse chunks. */
 #define BY_SIZE_MAX (UINT64_C(128) << 20)
-#define UNSTRIPED_MAX (UINT64_C(64) << 10) /* Files of up to this size stay in the default class. */
 
 struct holder {
     uint64_t dir;

@@ -6,6 +6,7 @@
 #include "storage/chunks/span_list.h"
 
 #include "common/base/le.h"
+#include "storage/chunks/chunk_find.h"
 #include "storage/chunks/chunk_salvage.h"
 #include "storage/stripes/stripe_format.h"
 
@@ -22,7 +23,7 @@ struct row_key {
     uint8_t len;
 };
 
-static const struct row_key walk_key = {"ww", 2};
+static const struct row_key walk_key = {"ww", 2}, notice_key = {"wn", 2};
 
 struct tallies {
     struct span_tally *of;
@@ -464,12 +465,18 @@ static int note_row(struct span_list *l, const struct row_key *row, const struct
     return note(l, key.ino, key.index / SPAN_CHUNKS, SPAN_WALKED | (chunk->stubs ? SPAN_URGENT : 0), chunk->mtime);
 }
 
+/* Deletions need the rest of the reserve. */
+static bool lacks_space(const struct span_list *l)
+{
+    return l->cs->space_free < l->cs->reserve / 2 || l->cs->fast.free < l->cs->fast.reserve / 2;
+}
+
 static int note_rows(struct fiber *f, struct span_list *l, struct row_key from, struct row_key to)
 {
     struct scan *sc = scan_new(f, l, from, to);
 
     while (scan_next(f, l, sc)) {
-        if (l->cs->space_free < l->cs->reserve / 2 || l->cs->fast.free < l->cs->fast.reserve / 2) /* Deletions need the rest. */
+        if (lacks_space(l))
             return -TC_E_NOSPC;
         for (uint32_t i = 0; i < sc->n && sc->status == 0; i++) {
             sc->status = note_row(l, &sc->keys[i], &sc->chunks[i]);
@@ -504,6 +511,64 @@ int span_list_record_walk(struct span_list *l, struct span_walk walk)
     put64(v, walk.command);
     put64(v + 8, walk.scrub);
     kv_batch_put(l->batch, key_slice(&walk_key), slice_of(v, sizeof v));
+    return commit(l);
+}
+
+/* A chunk that has no row yet is noted when it gets one. Its history may have stubs even if it has none itself. */
+static int note_chunk(struct span_list *l, const struct chunk_key *key)
+{
+    uint8_t bytes[CHUNK_KEY_BYTES];
+    struct row_summary row;
+    struct kv_value v = {0};
+    int r;
+
+    chunk_key_put(bytes, 'c', key);
+    r = kv_get(l->cs->kv, slice_of(bytes, sizeof bytes), &v);
+    r = r == -TC_E_NOENT ? 0 : cs_kv_trouble(l->cs, r);
+    if (r == 0 && v.len && chunk_row_summary(slice_of(v.data, v.len), &row))
+        r = note(l, key->ino, key->index / SPAN_CHUNKS, SPAN_WALKED | (row.stubs || row.n_older ? SPAN_URGENT : 0), row.mtime);
+    kv_value_free(&v);
+    return r;
+}
+
+int span_list_note_file(struct fiber *f, struct span_list *l, uint64_t ino, uint32_t pg_count)
+{
+    const size_t mark = fiber_mark(f);
+    struct chunk_find *find = fiber_alloc(f, sizeof(*find), NULL);
+    int r = 0;
+
+    chunk_find_init(find, ino, 0, UINT32_MAX, pg_count);
+    for (bool more = true; r == 0 && more;) {
+        const struct work_budget budget = work_budget();
+        struct chunk_key key;
+
+        r = lacks_space(l) ? -TC_E_NOSPC : chunk_store_find(l->cs, find, &budget, &key);
+        more = r != 0;
+        if (r > 0)
+            r = note_chunk(l, &key);
+        else if (r == -TC_E_AGAIN)
+            r = fiber_sleep_ms(f, 0);
+        r = r < 0 ? r : fiber_yield(f);
+    }
+    fiber_release(f, mark);
+    return r;
+}
+
+uint64_t span_list_last_notice(struct span_list *l)
+{
+    struct kv_value v = {0};
+    const uint64_t last = kv_get(l->cs->kv, key_slice(&notice_key), &v) == 0 && v.len == sizeof(last) ? get64(v.data) : 0;
+
+    kv_value_free(&v);
+    return last;
+}
+
+int span_list_record_notices(struct span_list *l, uint64_t last)
+{
+    uint8_t v[sizeof(last)];
+
+    put64(v, last);
+    kv_batch_put(l->batch, key_slice(&notice_key), slice_of(v, sizeof v));
     return commit(l);
 }
 

@@ -78,6 +78,11 @@ int span_list_note(struct span_list *l, uint64_t ino, uint32_t span, uint8_t rea
 TC_MUST_CHECK int span_list_walk(struct fiber *f, struct span_list *l);
 struct span_walk span_list_last_walk(struct span_list *l); /* zeroed if there was none */
 TC_MUST_CHECK int span_list_record_walk(struct span_list *l, struct span_walk walk);
+/* Notes the spans of one file's chunks likewise. */
+TC_MUST_CHECK int span_list_note_file(struct fiber *f, struct span_list *l, uint64_t ino, uint32_t pg_count);
+/* The number of the leader's last notice whose file has been noted (PROTOCOL 23.18), or 0. */
+uint64_t span_list_last_notice(struct span_list *l);
+TC_MUST_CHECK int span_list_record_notices(struct span_list *l, uint64_t last);
 
 /* Follows a clock that was set back. Returns true if entries are now much too late, which a walk corrects. */
 bool span_list_rewind(struct span_list *l, uint64_t now);

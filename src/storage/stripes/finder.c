@@ -152,14 +152,16 @@ static struct span_walk walk_wanted(const struct finder *d)
 static uint64_t next_walk(const struct finder *d)
 {
     const struct span_walk wanted = walk_wanted(d);
+    const bool covered = wanted.command == d->walked.command && wanted.scrub == d->walked.scrub;
 
-    return wanted.command == d->walked.command && wanted.scrub == d->walked.scrub ? UINT64_MAX : d->walks.until;
+    return covered && d->notices.gaps == d->notices.gaps_walked ? UINT64_MAX : d->walks.until;
 }
 
 static int walk(struct fiber *f, void *finder)
 {
     struct finder *d = finder;
     const struct span_walk wanted = walk_wanted(d);
+    const uint64_t gaps = d->notices.gaps;
 
     d->walking = true;
     if (next_walk(d) > env_now(f->env)) {
@@ -168,6 +170,8 @@ static int walk(struct fiber *f, void *finder)
         back_off(d, &d->walks, RETRY_MAX_S);
     } else {
         d->walked = wanted;
+        d->notices.gaps_walked = gaps;
+        (void)notices_record(d); /* After a failure, a restart would only repeat the walk. */
         span_list_mark(d->list);
         d->walks.delay_ns = d->closed.delay_ns = 0;
     }
@@ -175,6 +179,39 @@ static int walk(struct fiber *f, void *finder)
     d->walking = false;
     wake(d);
     return 0;
+}
+
+/* ---- Notices ---- */
+
+static uint64_t next_fetch(const struct finder *d)
+{
+    return d->notices.fetching || d->notices.done == d->notices.last ? UINT64_MAX : d->notices.retry.until;
+}
+
+static int fetch(struct fiber *f, void *finder)
+{
+    struct finder *d = finder;
+    int r = 0;
+
+    d->notices.fetching = true;
+    for (; r == 0 && d->notices.done != d->notices.last && layout_count(d->s->map->classes); fiber_release(f, 0))
+        r = notices_fetch(f, d);
+    if (r < 0)
+        back_off(d, &d->notices.retry, ERROR_RETRY_MAX_S);
+    else
+        d->notices.retry.delay_ns = 0;
+    d->notices.fetching = false;
+    wake(d);
+    return 0;
+}
+
+void finder_on_beat(struct storage_server *s, const struct store_beat_res *res)
+{
+    struct finder *d = s->stripes->finder;
+
+    notices_on_beat(d, res);
+    if (d->notices.done != d->notices.last)
+        wake(d);
 }
 
 /* ---- The main fiber ---- */
@@ -192,7 +229,7 @@ static int work(struct fiber *f, struct finder *d)
 
     if (span_list_rewind(d->list, finder_time(d)))
         d->walked = (struct span_walk){0};
-    next = next_walking(d);
+    next = MIN(next_walking(d), next_fetch(d));
     for (enum span_queue queue = SPAN_NEW; queue < SPAN_QUEUES; queue++)
         next = MIN(next, next_batch(d, queue));
     if (next > env_now(f->env) && d->examined == d->walked.command) {
@@ -202,6 +239,8 @@ static int work(struct fiber *f, struct finder *d)
         return 0;
     }
     if (next_walking(d) <= env_now(f->env) && fiber_start(&d->s->fibers, walk, d) < 0)
+        return -TC_E_NOMEM;
+    if (next_fetch(d) <= env_now(f->env) && fiber_start(&d->s->fibers, fetch, d) < 0)
         return -TC_E_NOMEM;
     n = sort_entries(f, d);
     for (enum span_queue queue = SPAN_READY; queue < SPAN_QUEUES; queue++) {
@@ -219,13 +258,16 @@ static int finder_run(struct fiber *f, void *finder)
     const struct storage_server *s = d->s;
 
     d->walked = span_list_last_walk(d->list);
+    d->notices.done = span_list_last_notice(d->list);
+    if (!d->notices.heard_at)
+        d->notices.last = d->notices.done;
     while (!s->fatal_told) {
         int r = 0;
 
         if (!layout_count(s->map->classes)) {
             d->walked = (struct span_walk){0};
             d->counted = false;
-            r = d->walking || d->asking ? -TC_E_AGAIN : span_list_erase(f, d->list);
+            r = d->walking || d->asking || d->notices.fetching ? -TC_E_AGAIN : span_list_erase(f, d->list);
             if (r == 0 && !layout_count(s->map->classes)) {
                 span_list_close(TAKE(d->list));
                 break;

@@ -18,6 +18,17 @@ struct finder_pace {
     uint32_t batch_blocks;         /* what a batch may have beyond one chunk while it gives way */
 };
 
+/* The numbers are those of the leader's notices, and the times are env_now() times. */
+struct finder_notices {
+    uint64_t done, last;        /* the last one that is listed here, and the last one that is known to exist */
+    uint64_t gaps, gaps_walked; /* how often some were missed, and how many of those gaps a walk has covered */
+    uint64_t heard_at;          /* the last reply to a heartbeat */
+    uint64_t goal, goal_at;     /* All changes before that time have notices up to this one. The time is 0 without a goal. */
+    uint64_t sorted_at;         /* All changes before this time have been sorted. */
+    struct finder_backoff retry;
+    bool fetching;
+};
+
 struct finder {
     struct storage_server *s;
     struct span_list *list; /* NULL unless there are layouts, or its rows are still to be deleted */
@@ -29,6 +40,7 @@ struct finder {
     uint64_t scrub_ended; /* 0 until the scrub has reported it */
     struct finder_backoff errors, walks, closed, queues[SPAN_QUEUES];
     struct finder_pace pace;
+    struct finder_notices notices;
     uint64_t changed;  /* the map epoch of the last class command or change of a layout */
     uint64_t examined; /* the last class command since which all data has been sorted */
 
@@ -61,6 +73,13 @@ void pressure_note_sealed(struct finder *d, uint32_t blocks);
 bool finder_gives_way(const struct finder *d);
 bool finder_pauses(const struct finder *d);
 void finder_batch_ended(struct finder *d); /* of ready spans */
+
+void notices_on_beat(struct finder *d, const struct store_beat_res *res);
+/* Lists the files of the next notices. */
+TC_MUST_CHECK int notices_fetch(struct fiber *f, struct finder *d);
+int notices_record(struct finder *d);
+/* All changes of class that are older than this have been listed and sorted. Call it for every heartbeat. */
+uint64_t notices_lag_ns(struct finder *d);
 
 /* Has the span's encoder run a round, and waits for it. The result is that of encode_span(), or UNREACHABLE if no holder answers. */
 TC_MUST_CHECK int encoder_ask(struct fiber *f, struct storage_server *s, struct span_encode_req req, uint64_t *out_idle_in_s);

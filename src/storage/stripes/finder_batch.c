@@ -18,6 +18,7 @@
 #define POSTPONEMENTS_MAX 4 /* After so many idle times, a span that keeps changing gets a round for its idle chunks. */
 #define QUIET_S 600         /* for rounds that can wait: those of the default class, and failed ones of spans that are not idle */
 #define UPLOAD_POLL_NS (4 * NS_PER_S)
+#define UNDECIDED_POLL_S 16 /* the longest interval while the leader has no class for a file */
 #define SLACK_MAX_S UINT64_C(60)
 #define IDLE_MAX_S (UINT64_C(1) << 30) /* keeps all times from overflowing */
 #define UNSTRIPED_BLOCKS 16            /* The encoder leaves so many alone, ... */
@@ -29,7 +30,7 @@ struct visit {
     uint8_t state; /* enum ino_state */
     bool truncated; /* The inode has truncation records. */
     uint32_t *failed;
-    bool upload; /* Its class is provisional. */
+    bool provisional; /* It is an upload, or its class is 0 because that is undecided. */
 };
 
 /* Adds some slack for the chunks on other nodes. Whole seconds keep the spans that were written together in file order. */
@@ -120,9 +121,9 @@ static void sort(struct visit *v, uint64_t now)
     const bool urgent = e->reasons & SPAN_URGENT, failing = e->failures > QUICK_RETRIES;
 
     e->due = urgent ? now : MAX(ready, now);
-    if (v->upload && !urgent && !(e->blocks && v->d->urgent)) {
+    if (v->provisional && !urgent && !(e->blocks && v->d->urgent)) {
         e->queue = e->blocks ? SPAN_IDLING : SPAN_LATER;
-        e->due = now + MIN(UPLOAD_POLL_NS + now - MIN(now, e->since), finder_delay_ns(v->d, QUIET_S));
+        e->due = now + MIN(UPLOAD_POLL_NS + now - MIN(now, e->since), finder_delay_ns(v->d, e->class_id ? QUIET_S : UNDECIDED_POLL_S));
     } else if (e->blocks && (ready <= now || v->d->urgent || !after_of(v))) {
         e->queue = failing ? SPAN_STALLED : SPAN_READY;
     } else if (e->blocks && (failing || !urgent)) { /* Only from this queue can a shortage of space bring it forward. */
@@ -199,7 +200,8 @@ static void run_round(struct fiber *f, struct visit *v)
 {
     struct finder *d = v->d;
     struct span_entry *e = &v->e;
-    const struct span_encode_req req = {.ino = e->ino, .span = e->span, .class_id = e->class_id, .urgent = d->urgent && e->blocks};
+    const struct span_encode_req req = {.ino = e->ino, .span = e->span, .class_id = MAX(e->class_id, (uint64_t)CLASS_DEFAULT),
+                                        .urgent = d->urgent && e->blocks};
     uint64_t idle_in_s = 0;
     int r;
 
@@ -217,7 +219,7 @@ static void run_round(struct fiber *f, struct visit *v)
         return;
     }
     e->shares = 0;
-    e->reasons = idle_in_s || v->upload ? SPAN_CHANGED : 0;
+    e->reasons = idle_in_s || v->provisional ? SPAN_CHANGED : 0;
     e->blocks = idle_in_s ? e->blocks : 0;
     e->failures = e->error = 0;
     e->since = finder_time(d);

@@ -122,9 +122,11 @@ static struct class_report report_class(const struct finder *d, uint64_t id)
 {
     const struct span_tally t = span_list_tally(d->list, id);
     const uint64_t repeated = t.spans[SPAN_STALLED] + t.spans[SPAN_REPEAT];
+    const struct span_tally unsorted = span_list_tally(d->list, 0);
+    const bool undecided = unsorted.spans[SPAN_LATER] || unsorted.spans[SPAN_CHECK]; /* They may turn out to be of any class. */
 
     return (struct class_report){.id = id, .pending = due_bytes(&t), .not_idle = span_tally_bytes(&t) - due_bytes(&t),
-                                 .busy = repeated || t.spans[SPAN_READY] || t.spans[SPAN_CHECK] || t.spans[SPAN_NEW],
+                                 .busy = repeated || undecided || t.spans[SPAN_READY] || t.spans[SPAN_CHECK] || t.spans[SPAN_NEW],
                                  .refused = t.errors[SPAN_NO_SPACE] > 0, .failing = repeated > t.errors[SPAN_NO_SPACE],
                                  .stalled = is_stalled(d, &t), .recoding = t.shares * BLOCK_SIZE / BLOCK_SHARES};
 }
@@ -136,9 +138,11 @@ struct wire_bin pressure_beat(struct storage_server *s, const struct chunk_store
     struct class_report classes[CLASSES_MAX + 1];
     struct migration_report r = {.layouts.items = layouts, .classes.items = classes};
     const struct classes *c;
+    uint64_t notice_lag_ms;
 
     if (!d)
         return (struct wire_bin){0};
+    notice_lag_ms = notices_lag_ns(d) / NS_PER_MS;
     c = s->map->classes;
     update_urgency(d, st);
     for (; r.layouts.n < c->n_layouts; r.layouts.n++) {
@@ -150,6 +154,7 @@ struct wire_bin pressure_beat(struct storage_server *s, const struct chunk_store
         classes[r.classes.n] = report_class(d, r.classes.n < c->n ? c->items[r.classes.n].id : CLASS_DEFAULT);
     r.examined = d->examined;
     r.lag_ms = span_list_lag_ns(d->list) / NS_PER_MS;
+    r.lag_ms = MAX(r.lag_ms, notice_lag_ms);
     r.urgent = d->urgent;
     r.starved = starved;
     if (starved && span_list_tally(d->list, SPAN_ALL_CLASSES).errors[SPAN_NO_SPACE]) /* The leader is making room on the holders. */

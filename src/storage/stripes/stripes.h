@@ -45,6 +45,7 @@ void finder_open(struct storage_server *s);
 void finder_close(struct storage_server *s);
 void finder_map_changed(struct storage_server *s);
 void finder_scrub_ended(struct storage_server *s, uint64_t at); /* Each new time starts a walk. */
+void finder_on_beat(struct storage_server *s, const struct store_beat_res *res);
 void handle_span_encode(struct request *q);
 void finder_write_served(struct storage_server *s, uint32_t bytes, uint64_t ns); /* for a client */
 bool finder_has_writers(const struct storage_server *s); /* whether clients are sending it small writes */

@@ -1,0 +1,266 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Gives blocks that several files or names share the safest of their classes (PROTOCOL 23.5).
+ *
+ * A clone has a *claim* on every file in its chain of bases, and each directory of a file with hard links has one on that file. A claim's
+ * row records the class and the files for which it is counted, so it can be withdrawn when those no longer exist. Each file's *tallies*
+ * count its claims by class, which makes the cost of a query independent of their number.
+ */
+#include "common/wire/migration.h"
+#include "meta/class/reclassify_int.h"
+
+struct claim {
+    uint64_t class_id; /* 0: there is no claim */
+    uint64_t files[BASES_MAX];
+    uint32_t n;
+};
+
+/* ---- The order of classes ---- */
+
+/* Either may be 0 for none. The default class has more replicas than any other has parity fragments, so it comes first. */
+static uint64_t safer(const struct fsm *f, uint64_t a, uint64_t b)
+{
+    struct layout_shape x, y;
+
+    if (!a || !b)
+        return MAX(a, b);
+    if (a == CLASS_DEFAULT || b == CLASS_DEFAULT)
+        return CLASS_DEFAULT;
+    x = layout_of_class(f->classes, a)->shape;
+    y = layout_of_class(f->classes, b)->shape;
+    if (x.m != y.m)
+        return x.m > y.m ? a : b;
+    if (x.k != y.k)
+        return x.k < y.k ? a : b;
+    return MIN(a, b);
+}
+
+/* ---- Tallies: pairs of a class, which may have been removed since, and a count that is not 0 ---- */
+
+/* Returns 0 if there are no such claims. */
+static uint64_t tally_safest(struct fsm *f, enum class_row tally, uint64_t file)
+{
+    struct kv_value row = {0};
+    uint64_t safest = 0;
+
+    if (row_get(f, class_key(tally, file), &row) < 0)
+        return 0;
+    for (struct rowget g = rowget_of(value_slice(&row)); g.p < g.end && !g.bad; (void)get_u64(&g))
+        safest = safer(f, safest, class_resolve(f, get_u64(&g)));
+    kv_value_free(&row);
+    return safest;
+}
+
+/* A claim with the class of the file's home changes nothing. */
+static void claims_changed(struct reclassify *r, uint64_t file, uint64_t class_id)
+{
+    struct inode room;
+    const struct inode *in = inode_peek(r->f, file, &room);
+
+    work_spend(&r->budget, WORK_ROWS, 4);
+    if (!in || (may_be_striped(r->f, in) && (!in->home || class_of_home(r->f, in) != class_id)))
+        notice_add(r, file);
+}
+
+static void tally_add(struct reclassify *r, enum class_row tally, uint64_t file, uint64_t class_id, int64_t change)
+{
+    const struct key key = class_key(tally, file);
+    struct kv_value old = {0};
+    const size_t size = (row_get(r->f, key, &old) == 0 ? old.len : 0) + (2 * sizeof(uint64_t));
+    uint8_t *row = tc_malloc(size);
+    struct rowbuf b = {row, row + size, false};
+    uint64_t before = 0;
+
+    for (struct rowget g = rowget_of(value_slice(&old)); g.p < g.end;) {
+        const uint64_t id = get_u64(&g), count = get_u64(&g);
+
+        if (g.bad) {
+            io_fail(r->f, -TC_E_DAMAGED);
+            break;
+        }
+        if (id == class_id) {
+            before = count;
+        } else {
+            put_u64(&b, id);
+            put_u64(&b, count);
+        }
+    }
+    kv_value_free(&old);
+    if ((int64_t)before + change > 0) {
+        put_u64(&b, class_id);
+        put_u64(&b, before + (uint64_t)change);
+    }
+    if (b.p > row)
+        row_put(r->f, key, row, (size_t)(b.p - row));
+    else
+        row_del(r->f, key);
+    free(row);
+    work_spend(&r->budget, WORK_ROWS, 2);
+    if (!before || !(before + (uint64_t)change))
+        claims_changed(r, file, class_id);
+}
+
+bool has_claiming_clones(struct fsm *f, uint64_t file)
+{
+    return row_get_u64(f, class_key(ROW_CLONES, file));
+}
+
+/* ---- Claims ---- */
+
+struct key claim_key(uint64_t ino, uint64_t dir)
+{
+    struct key key = class_key(ROW_CLAIM, ino);
+    const uint64_t be = htobe64(dir);
+
+    memcpy(key.b + key.n, &be, sizeof(be));
+    key.n += sizeof(be);
+    return key;
+}
+
+bool claim_exists(struct fsm *f, uint64_t ino, uint64_t dir)
+{
+    return row_get_u64(f, claim_key(ino, dir));
+}
+
+static struct claim claim_get(struct reclassify *r, uint64_t ino, uint64_t dir)
+{
+    struct kv_value row = {0};
+    struct claim c = {0};
+    struct rowget g;
+
+    work_spend(&r->budget, WORK_ROWS, 4); /* with the inodes that give its class */
+    if (row_get(r->f, claim_key(ino, dir), &row) < 0)
+        return c;
+    g = rowget_of(value_slice(&row));
+    c.class_id = get_u64(&g);
+    while (g.p < g.end && !g.bad && c.n < BASES_MAX)
+        c.files[c.n++] = get_u64(&g);
+    if (g.bad || g.p < g.end)
+        io_fail(r->f, -TC_E_DAMAGED);
+    kv_value_free(&row);
+    return c;
+}
+
+/* Returns whether the claim has changed. */
+static bool claim_replace(struct reclassify *r, uint64_t ino, uint64_t dir, const struct claim *old, const struct claim *c)
+{
+    const enum class_row tally = dir ? ROW_LINKS : ROW_CLONES;
+    uint8_t row[(1 + BASES_MAX) * sizeof(uint64_t)];
+    struct rowbuf b = {row, row + sizeof(row), false};
+
+    if (c->class_id == old->class_id && c->n == old->n && memcmp(c->files, old->files, c->n * sizeof(c->files[0])) == 0)
+        return false;
+    put_u64(&b, c->class_id);
+    for (uint32_t i = 0; i < c->n; i++) {
+        put_u64(&b, c->files[i]);
+        tally_add(r, tally, c->files[i], c->class_id, 1);
+    }
+    for (uint32_t i = 0; i < old->n; i++)
+        tally_add(r, tally, old->files[i], old->class_id, -1);
+    if (c->class_id)
+        row_put(r->f, claim_key(ino, dir), row, (size_t)(b.p - row));
+    else
+        row_del(r->f, claim_key(ino, dir));
+    return true;
+}
+
+static uint64_t class_of_names(struct fsm *f, const struct inode *in)
+{
+    return safer(f, class_of_home(f, in), in->listed ? tally_safest(f, ROW_LINKS, in->ino) : 0);
+}
+
+void claim_link(struct reclassify *r, uint64_t ino, uint64_t dir, bool listed)
+{
+    const struct claim old = claim_get(r, ino, dir);
+    const struct claim c = listed ? (struct claim){class_of_dir(r->f, fsm_inode_get(r->f, dir)), {ino}, 1} : (struct claim){0};
+    struct inode room;
+    const struct inode *in;
+
+    if (!claim_replace(r, ino, dir, &old, &c))
+        return;
+    in = inode_peek(r->f, ino, &room);
+    if (in && in->home && in->base.state)
+        claim_clone(r, ino, in);
+}
+
+/* An upload has no class yet, and a previous version never had a name. They would claim the class of the root by accident. */
+static bool has_class(struct fsm *f, const struct inode *in)
+{
+    return in->home ? !holds_uploads(f, fsm_inode_get(f, in->home)) : in->version || in->class_id;
+}
+
+void claim_clone(struct reclassify *r, uint64_t ino, const struct inode *clone)
+{
+    const struct claim old = claim_get(r, ino, 0);
+    struct claim c = {0};
+    struct inode room;
+
+    if (!clone && old.class_id) {
+        const uint64_t retained = class_of_retained(r->f, ino);
+
+        work_spend(&r->budget, WORK_ITERATORS, 8);
+        c = retained ? old : c;
+        c.class_id = retained;
+    } else if (clone && clone->base.state && (old.class_id || has_class(r->f, clone))) {
+        for (const struct inode *in = inode_peek(r->f, clone->base.state, &room); in && c.n < BASES_MAX;) {
+            c.files[c.n++] = in->state.file;
+            in = in->base.state ? inode_peek(r->f, in->base.state, &room) : NULL;
+        }
+        work_spend(&r->budget, WORK_ROWS, c.n);
+        c.class_id = class_of_names(r->f, clone);
+    }
+    (void)claim_replace(r, ino, 0, &old, &c);
+}
+
+/* ---- Queries ---- */
+
+static bool has_states(struct fsm *f, uint64_t file)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = row_iter(f, &bounds, key_u64(TAB_STATES, file), key_u64(TAB_STATES, file + 1));
+    const bool found = kv_iter_valid(it);
+
+    row_iter_end(f, it);
+    return found;
+}
+
+uint64_t fsm_class_of(struct fsm *f, uint64_t ino)
+{
+    struct inode room;
+    const struct inode *in;
+    uint64_t id;
+
+    if (!f->classes)
+        return CLASS_DEFAULT;
+    in = ino_is_view(ino) ? NULL : inode_peek(f, ino, &room);
+    id = in ? class_of_names(f, in) : class_of_retained(f, ino);
+    return id ? id : class_of_dir(f, NULL);
+}
+
+uint64_t fsm_class_due(struct fsm *f, uint64_t ino)
+{
+    struct inode room;
+    const struct inode *in;
+    uint64_t clones, id;
+
+    if (!f->classes || ino_is_view(ino))
+        return fsm_class_of(f, ino);
+    in = inode_peek(f, ino, &room);
+    clones = tally_safest(f, ROW_CLONES, ino);
+    if (claims_enabled(f)) {
+        const struct reclassify_progress p = reclassify_progress(f);
+
+        if (claims_outdated(&p) && (clones || (in && in->listed) || (p.scan == SCAN_INODES && has_states(f, ino))))
+            return CLASS_PROVISIONAL;
+    }
+    id = safer(f, clones, in ? class_of_names(f, in) : class_of_retained(f, ino));
+    if (!id) /* If nothing says who uses the blocks, they stay as they are. */
+        return has_states(f, ino) ? CLASS_DEFAULT : class_of_dir(f, NULL);
+    return in && in->home && holds_uploads(f, fsm_inode_get(f, in->home)) ? id | CLASS_PROVISIONAL : id;
+}
+
+bool class_forbids_clone(struct fsm *f, const struct inode *in, uint64_t file, uint64_t size)
+{
+    return claims_enabled(f) && size > UNSTRIPED_MAX && in->home && has_class(f, in) && class_of_names(f, in) == CLASS_DEFAULT &&
+           fsm_class_of(f, file) != CLASS_DEFAULT;
+}

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Proposes the entries that follow changed classes through the tree, and passes their notices to the storage nodes (PROTOCOL 23.18). */
+#include "common/wire/class_notices.h"
+#include "meta/class/class.h"
+#include "meta/server/server_internal.h"
+
+static void reclassify_applied(struct meta_server *s, int status)
+{
+    if (status == 0 && server_ready(s))
+        reclassify_tick(s);
+}
+
+void reclassify_tick(struct meta_server *s)
+{
+    if (fsm_reclassify_state(s->fsm).has_work)
+        (void)proposal_submit(s, &s->lead->reclassify, CMD_RECLASSIFY, &empty_msg_schema, &(struct empty_msg){0}, reclassify_applied);
+}
+
+void reclassify_beat(struct meta_server *s, struct store_beat_res *res)
+{
+    const struct reclassify_state state = fsm_reclassify_state(s->fsm);
+
+    res->class_notices = state.notices;
+    res->reclassifying = state.undecided;
+}
+
+void class_notices_request(struct meta_server *s, const struct request *q)
+{
+    const struct class_notices_req *req = q->msg;
+    struct class_notices_res res;
+    const int r = fsm_class_notices(s->fsm, req->after, &s->arena, &res);
+
+    server_reply(s, q->peer, q->id, q->type, r, r ? NULL : &class_notices_res_schema, r ? NULL : &res);
+}

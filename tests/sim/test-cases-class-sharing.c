@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Data follows renames, copies and hard links into another class without a scrub (PROTOCOL 23.5 and 23.18). */
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include "common/wire/class_notices.h"
+#include "meta/class/class.h"
+#include "sim/stripes.h"
+#include "storage/chunks/chunk_salvage.h"
+#include "storage/stripes/finder.h"
+
+enum { LARGE = 200 };
+
+static uint64_t weak, strong; /* directories with the codes 2+1 and 2+2, in a root with the class default */
+
+struct name {
+    uint64_t dir;
+    const char *name;
+};
+
+struct operands {
+    struct name from, to;
+};
+
+static void do_mkdir(struct actor *a)
+{
+    struct name *n = a->arg;
+
+    OK(a_make(a, n->dir, n->name, S_IFDIR | 0755, true));
+    n->dir = a->ino;
+    OK(a_sync(a));
+}
+
+static void do_rename(struct actor *a)
+{
+    const struct operands *o = a->arg;
+
+    OK(a_rename(a, o->from.dir, o->from.name, o->to.dir, o->to.name, 0));
+    OK(a_sync(a));
+}
+
+static void do_link(struct actor *a)
+{
+    const struct operands *o = a->arg;
+
+    OK(a_lookup(a, o->from.dir, o->from.name));
+    OK(a_link(a, a->ino, o->to.dir, o->to.name));
+    OK(a_sync(a));
+}
+
+static void do_copy(struct actor *a)
+{
+    const struct operands *o = a->arg;
+    struct tc_file *from, *to;
+
+    OK(a_lookup(a, o->from.dir, o->from.name));
+    OK(a_open(a, a->ino, O_RDONLY, &from));
+    OK(a_make(a, o->to.dir, o->to.name, S_IFREG | 0644, true));
+    OK(a_open(a, a->ino, O_RDWR, &to));
+    OK(a_clone(a, to, from, 0, (uint64_t)LARGE * BLOCK_SIZE));
+    a_release(a, from, a->cl->kills);
+    a_release(a, to, a->cl->kills);
+}
+
+static void change(actor_fn *fn, uint64_t dir, const char *name, uint64_t to, const char *as)
+{
+    as_client(fn, &(struct operands){{dir, name}, {to, as}});
+}
+
+static void set_class(const char *name, uint64_t dir)
+{
+    OK(cluster_class(scene.c, &(struct class_req){.op = CLASS_SET, .name = wire_str_of(name), .ino = dir}));
+}
+
+static uint64_t directory(uint64_t parent, const char *name, const char *class)
+{
+    struct name n = {parent, name};
+
+    as_client(do_mkdir, &n);
+    if (class)
+        set_class(class, n.dir);
+    return n.dir;
+}
+
+/* Returns a file in the root, once the nodes have no work left. */
+static uint64_t start(void)
+{
+    uint64_t ino;
+
+    stripes_start((struct stripes_setup){.k = 2, .m = 1, .spares = 1});
+    (void)class_code(CLASS_ADD, "strong", 2, 2);
+    set_class("default", INO_ROOT);
+    weak = directory(INO_ROOT, "weak", "archive");
+    strong = directory(INO_ROOT, "strong", "strong");
+    ino = file_create("f", LARGE);
+    run_ms(20000);
+    await_quiet();
+    ck_assert_uint_eq(fragments_seen(ino, 0, NULL), 0);
+    return ino;
+}
+
+static bool has_parity(uint64_t ino, uint32_t m)
+{
+    return stripes_seen(ino, NULL) == 1 && only_stripe(ino).complete && only_stripe(ino).header.m == m;
+}
+
+static int checkpoint(struct fiber *f, struct node_call *call)
+{
+    storage_server_checkpoint(call->s);
+    return fiber_sleep_ms(f, 500);
+}
+
+START_TEST(a_renamed_file_follows)
+{
+    const uint64_t ino = start();
+
+    change(do_rename, INO_ROOT, "f", weak, "f");
+    AWAIT(has_parity(ino, 1));
+    await_quiet();
+    change(do_rename, weak, "f", strong, "f");
+    AWAIT(has_parity(ino, 2));
+    assert_decodes(ino);
+}
+END_TEST
+
+START_TEST(nodes_that_were_down_follow_a_renamed_directory)
+{
+    const uint64_t ino = start(), top = directory(INO_ROOT, "top", NULL);
+
+    change(do_rename, INO_ROOT, "f", directory(top, "sub", NULL), "f");
+    for (uint32_t node = 1; node <= scene.c->opt.n_store; node++) {
+        OK(node_call_finish(node_call_start(node, checkpoint, NULL))); /* A restart then starts no walk. */
+        node_power_cut(node);
+    }
+    change(do_rename, INO_ROOT, "top", strong, "top");
+    run_ms(3000);
+    for (uint32_t node = 1; node <= scene.c->opt.n_store; node++)
+        store_boot(node_at(node));
+    AWAIT(has_parity(ino, 2));
+}
+END_TEST
+
+/* After the rename, only the second name keeps the data out of the weaker class. */
+static void share_with_stronger(actor_fn *fn)
+{
+    const uint64_t ino = start();
+
+    change(fn, INO_ROOT, "f", strong, "second");
+    await_quiet();
+    ck_assert_uint_eq(fragments_seen(ino, 0, NULL), 0);
+    change(do_rename, INO_ROOT, "f", weak, "f");
+    AWAIT(has_parity(ino, 2));
+    set_class("archive", INO_ROOT); /* All nodes walk. */
+    run_ms(30000);
+    ck_assert(has_parity(ino, 2));
+    change(do_rename, strong, "second", weak, "second");
+    AWAIT(has_parity(ino, 1));
+}
+
+START_TEST(a_copy_has_its_class)
+{
+    share_with_stronger(do_copy);
+}
+END_TEST
+
+START_TEST(a_hard_link_has_its_class)
+{
+    share_with_stronger(do_link);
+}
+END_TEST
+
+/* The clone is in the default class before the original leaves it, but the leader has yet to find that out. */
+START_TEST(undecided_data_keeps_its_replicas)
+{
+    const uint64_t ino = start(), sub = directory(weak, "sub", NULL);
+
+    change(do_copy, INO_ROOT, "f", sub, "copy");
+    change(do_rename, weak, "sub", INO_ROOT, "sub");
+    change(do_rename, INO_ROOT, "f", weak, "f");
+    run_ms(30000);
+    ck_assert_uint_eq(fragments_seen(ino, 0, NULL), 0);
+    set_class("strong", sub);
+    AWAIT(has_parity(ino, 2));
+}
+END_TEST
+
+static int skip_ahead(struct fiber *f TC_UNUSED, struct node_call *call)
+{
+    call->s->stripes->finder->notices.done = 1000;
+    return 0;
+}
+
+START_TEST(a_gap_in_the_notices_starts_a_walk)
+{
+    const uint64_t ino = start();
+    struct trap *lost = trap_set((struct trap){.type = MSG_CLASS_NOTICES, .drop = true});
+
+    change(do_rename, INO_ROOT, "f", weak, "f");
+    run_ms(5000);
+    for (uint32_t node = 1; node <= scene.c->opt.n_store; node++)
+        OK(node_call_finish(node_call_start(node, skip_ahead, NULL)));
+    run_ms(10000);
+    ck_assert_uint_eq(fragments_seen(ino, 0, NULL), 0);
+    ck_assert_uint_gt(notices_lag_ns(node_at(1)->server->stripes->finder), 10 * NS_PER_S); /* `--wait` does not end. */
+    trap_stop(lost);
+    AWAIT(has_parity(ino, 1));
+    run_ms(10000);
+    ck_assert_uint_lt(notices_lag_ns(node_at(1)->server->stripes->finder), 5 * NS_PER_S);
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *const tests[] = {a_renamed_file_follows, nodes_that_were_down_follow_a_renamed_directory, a_copy_has_its_class,
+                                  a_hard_link_has_its_class, undecided_data_keeps_its_replicas, a_gap_in_the_notices_starts_a_walk};
+
+    return cases_run("class-sharing", tests, ARRAY_SIZE(tests));
+}

@@ -1,0 +1,605 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tests the class of blocks that several files or names share, and the notices of changed classes (PROTOCOL 23.5 and 23.18). */
+#include <check.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "common/base/work.h"
+#include "common/wire/class_notices.h"
+#include "common/wire/migration.h"
+#include "meta/class/reclassify_int.h"
+#include "unit/fsm-world.h"
+
+enum { GROUPS = 8, NODES = 6, SIZE = 1 << 20, MANY = 3000 };
+enum rank { WEAK, WIDE, NARROW, DEFAULT, RANKS }; /* in ascending order of safety */
+
+#define OK(call) ck_assert_int_eq(call, 0)
+#define APPLY(type, body, ...) world_apply(&w, type, &body##_schema, &(struct body){__VA_ARGS__})
+#define REQUEST(type, body, ...) APPLY(type, body, .ctx = world_ctx(&w), __VA_ARGS__)
+#define DUE(ino, rank) ck_assert_uint_eq(fsm_class_due(w.f, ino), ids[rank])
+#define UNDECIDED(ino) ck_assert_uint_eq(fsm_class_due(w.f, ino), CLASS_PROVISIONAL)
+
+static const char *const names[RANKS] = {"weak", "wide", "narrow", "default"};
+static const struct layout_shape shapes[DEFAULT] = {{2, 1, DISK_ANY}, {4, 2, DISK_ANY}, {2, 2, DISK_ANY}};
+static uint64_t ids[RANKS], dirs[RANKS], notices_read;
+static struct world w;
+
+static uint64_t make(uint64_t parent, const char *name, uint32_t type)
+{
+    OK(w_make(&w, parent, name, type | 0777, 0));
+    return w.entry.attr.ino;
+}
+
+static uint64_t store(uint64_t dir, const char *name, uint64_t size)
+{
+    const uint64_t ino = make(dir, name, S_IFREG);
+
+    OK(w_get_x(&w, ino));
+    OK(w_commit(&w, (struct commit_item){.ino = ino, .has_size = true, .size = size, .action = COMMIT_RELEASE}));
+    return ino;
+}
+
+static int share(uint64_t to, uint64_t from)
+{
+    return REQUEST(MSG_CLONE, clone_req, .ino = to, .from = from, .len = SIZE);
+}
+
+static uint64_t copy(uint64_t from, uint64_t dir, const char *name)
+{
+    const uint64_t ino = make(dir, name, S_IFREG);
+
+    OK(share(ino, from));
+    return ino;
+}
+
+static void purge(uint64_t dir, const char *name, uint64_t ino)
+{
+    OK(w_unlink(&w, dir, name, false));
+    OK(w_reap(&w, ino));
+}
+
+static void assign(enum rank rank, uint64_t dir)
+{
+    OK(APPLY(CMD_CLASS, cmd_class, .req = {.op = CLASS_SET, .name = wire_str_of(names[rank]), .ino = dir}, .has_req = true));
+}
+
+static void snapshot(bool remove)
+{
+    struct fsm_snapshot s;
+
+    OK(REQUEST(MSG_SNAPSHOT, snapshot_req, .ino = INO_ROOT, .name = wire_str_of("s"), .remove = remove));
+    while (fsm_snapshot_ended(w.f, &s))
+        OK(APPLY(CMD_SNAPSHOT_SWEEP, cmd_snapshot_sweep, .k = s.k));
+}
+
+static void step(void)
+{
+    const uint64_t before = work_done();
+
+    OK(APPLY(CMD_RECLASSIFY, empty_msg, 0));
+    ck_assert_uint_lt(work_done() - before, UINT64_C(2) * WORK_BUDGET);
+}
+
+/* Returns the number of entries. */
+static unsigned settle(void)
+{
+    unsigned n = 0;
+
+    for (; fsm_reclassify_state(w.f).has_work; n++)
+        step();
+    return n;
+}
+
+/* Reads the new notices, and returns how many name @ino, or any inode for 0. */
+static unsigned noticed(uint64_t ino)
+{
+    struct class_notices_res res;
+    unsigned n = 0;
+
+    for (; notices_read < fsm_reclassify_state(w.f).notices; notices_read = res.last) {
+        OK(fsm_class_notices(w.f, notices_read, &w.a, &res));
+        ck_assert(!res.walk);
+        for (uint32_t i = 0; i < res.inos.n; i++)
+            n += !ino || res.inos.items[i] == ino;
+    }
+    return n;
+}
+
+static unsigned class_rows(void)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = row_iter(w.f, &bounds, class_key(ROW_CLAIM, 0), key_table(TAB_CLASS + 1)); /* claims and tallies */
+    unsigned n = 0;
+
+    for (; kv_iter_valid(it); kv_iter_next(it))
+        n++;
+    row_iter_end(w.f, it);
+    return n;
+}
+
+static void define(enum class_op op, enum rank rank, struct layout_shape shape)
+{
+    uint64_t holders[GROUPS * NODES];
+
+    for (uint32_t i = 0; i < GROUPS * shape_width(shape); i++)
+        holders[i] = 1 + (i % shape_width(shape));
+    OK(APPLY(CMD_CLASS, cmd_class, .req = {.op = op, .name = wire_str_of(names[rank]), .shape = shape, .has_shape = true}, .has_req = true,
+             .holders = {holders, GROUPS * shape_width(shape)}));
+    ids[rank] = class_by_name(fsm_classes(w.f), wire_str_of(names[rank]))->id;
+}
+
+/* Each class has a directory. The root has the weakest, which is where a mistake would put the data. */
+static void start_at(uint32_t level)
+{
+    struct pg_move all = {.pgs = {(uint64_t[]){0, 1, 2, 3, 4, 5, 6, 7}, GROUPS}, .voters = {(uint64_t[]){1, 2, 3}, 3}};
+
+    w = (struct world){.snapshots = true};
+    notices_read = 0;
+    world_open(&w, false);
+    world_format(&w, 1);
+    for (uint32_t node = 1; node <= NODES; node++)
+        OK(APPLY(CMD_STORE_REGISTER, store_register_req, .store = node, .start = 1, .node = node, .endpoint = wire_str_of("tcp://s:1"),
+                 .empty = true));
+    OK(APPLY(CMD_PG_UPDATE, cmd_pg_update, .moves = {&all, 1}));
+    OK(APPLY(CMD_LEVEL, cmd_level, .level = level));
+    OK(APPLY(CMD_CLONES, empty_msg, 0));
+    OK(REQUEST(MSG_TRASH, trash_req, .op = TRASH_KEEP, .dir = INO_ROOT, .keep = 0));
+    ids[DEFAULT] = CLASS_DEFAULT;
+    for (enum rank rank = 0; rank < RANKS; rank++) {
+        if (rank != DEFAULT)
+            define(CLASS_ADD, rank, shapes[rank]);
+        dirs[rank] = make(INO_ROOT, names[rank], S_IFDIR);
+        assign(rank, dirs[rank]);
+    }
+    assign(WEAK, INO_ROOT);
+    (void)settle();
+}
+
+static void start(void)
+{
+    start_at(LEVEL_NOW);
+}
+
+static void finish(void)
+{
+    world_close(&w);
+}
+
+/* ---- Shared blocks ---- */
+
+START_TEST(the_safest_clone_decides)
+{
+    const uint64_t file = store(dirs[WEAK], "file", SIZE), wide = copy(file, dirs[WIDE], "wide");
+    uint64_t narrow;
+
+    DUE(file, WIDE);
+    ck_assert_uint_eq(noticed(file), 1);
+    (void)copy(file, dirs[WEAK], "weak");
+    ck_assert_uint_eq(noticed(0), 0);
+    narrow = copy(wide, dirs[NARROW], "narrow");
+    DUE(file, NARROW);
+    OK(w_rename(&w, dirs[NARROW], "narrow", dirs[DEFAULT], "narrow", 0));
+    DUE(file, DEFAULT);
+    (void)noticed(0);
+    purge(dirs[DEFAULT], "narrow", narrow);
+    (void)settle();
+    world_reopen(&w);
+    DUE(file, WIDE);
+    ck_assert_uint_eq(noticed(file), 1);
+    OK(w_truncate(&w, wide, 0, 0));
+    (void)settle();
+    DUE(file, WEAK);
+}
+END_TEST
+
+START_TEST(the_order_follows_edits_and_removals)
+{
+    const uint64_t file = store(dirs[NARROW], "file", SIZE);
+
+    (void)copy(file, dirs[WIDE], "copy");
+    DUE(file, NARROW);
+    define(CLASS_EDIT, NARROW, shapes[WEAK]);
+    DUE(file, WIDE);
+    define(CLASS_EDIT, NARROW, shapes[WIDE]);
+    DUE(file, WIDE); /* It is the older class. */
+    OK(APPLY(CMD_CLASS, cmd_class, .req = {.op = CLASS_REMOVE, .name = wire_str_of("wide"), .into = wire_str_of("weak")}, .has_req = true));
+    DUE(file, NARROW);
+}
+END_TEST
+
+START_TEST(a_copy_inherits_the_blocks_of_its_original)
+{
+    const uint64_t file = store(dirs[DEFAULT], "file", SIZE), first = copy(file, dirs[WEAK], "first");
+    uint64_t second;
+
+    OK(w_get_x(&w, first)); /* This lengthens the chain. */
+    OK(w_commit(&w, (struct commit_item){.ino = first, .action = COMMIT_RELEASE}));
+    second = copy(first, dirs[WIDE], "second");
+    DUE(file, DEFAULT);
+    DUE(first, WIDE);
+    (void)noticed(0);
+    purge(dirs[DEFAULT], "file", file);
+    ck_assert_uint_eq(noticed(file), 1);
+    purge(dirs[WEAK], "first", first);
+    (void)settle();
+    DUE(file, WIDE);
+    DUE(first, WIDE);
+    purge(dirs[WIDE], "second", second);
+    (void)settle();
+    ck_assert_uint_eq(class_rows(), 0);
+}
+END_TEST
+
+START_TEST(a_copy_into_the_default_class_gets_its_own_replicas)
+{
+    const uint64_t large = store(dirs[WIDE], "large", SIZE), small = store(dirs[WIDE], "small", BLOCK_SIZE);
+
+    ck_assert_int_eq(share(make(dirs[DEFAULT], "large", S_IFREG), large), -TC_E_OPNOTSUPP);
+    (void)copy(small, dirs[DEFAULT], "small");
+    DUE(large, WIDE);
+}
+END_TEST
+
+START_TEST(snapshots_keep_the_class_of_deleted_files)
+{
+    const uint64_t sub = make(dirs[WIDE], "sub", S_IFDIR), file = store(sub, "file", SIZE);
+    const uint64_t source = store(dirs[WEAK], "source", SIZE), clone = copy(source, dirs[NARROW], "clone");
+
+    snapshot(false);
+    purge(sub, "file", file);
+    OK(w_unlink(&w, dirs[WIDE], "sub", true));
+    OK(w_reap(&w, sub));
+    purge(dirs[NARROW], "clone", clone);
+    (void)settle();
+    DUE(file, WIDE);
+    DUE(source, NARROW);
+    (void)copy(view_ino(snapshot_live(w.f, fsm_snapshots_made(w.f))->slot, file), dirs[WEAK], "restored");
+    DUE(file, WIDE);
+    (void)noticed(0);
+    snapshot(true);
+    ck_assert_uint_eq(noticed(file), 1);
+    (void)settle();
+    DUE(file, WEAK);
+    DUE(source, WEAK);
+}
+END_TEST
+
+START_TEST(previous_versions_claim_nothing)
+{
+    const uint64_t file = store(dirs[WIDE], "file", SIZE);
+
+    assign(DEFAULT, INO_ROOT);
+    OK(REQUEST(MSG_TRASH, trash_req, .op = TRASH_KEEP, .dir = INO_ROOT, .keep = 3600));
+    OK(w_truncate(&w, file, 0, 0));
+    ck_assert_uint_eq(w.f->trash_names, 1);
+    (void)settle();
+    DUE(file, WIDE);
+}
+END_TEST
+
+START_TEST(trees_keep_their_class_outside_the_namespace)
+{
+    const uint64_t tree = make(dirs[WIDE], "tree", S_IFDIR), file = store(tree, "file", SIZE);
+    const uint64_t other = make(dirs[WIDE], "other", S_IFDIR), deleted = store(other, "file", SIZE);
+    struct clone_tree_res res = {.more = true};
+    struct trash_res dropped;
+
+    while (res.more) {
+        OK(REQUEST(MSG_CLONE_TREE, clone_tree_req, .from = tree, .to = dirs[NARROW], .name = wire_str_of("tree"), .id = res.id));
+        OK(wire_decode(slice_of(w.res.body->data, w.res.body->len), &clone_tree_res_schema, &w.a, &res));
+    }
+    DUE(file, NARROW);
+    OK(REQUEST(MSG_TRASH, trash_req, .op = TRASH_DROP, .dir = dirs[WIDE], .name = wire_str_of("other"), .keep = 600));
+    OK(wire_decode(slice_of(w.res.body->data, w.res.body->len), &trash_res_schema, &w.a, &dropped));
+    world_reopen(&w);
+    DUE(deleted, WIDE);
+    (void)noticed(0);
+    OK(REQUEST(MSG_TRASH, trash_req, .op = TRASH_RESTORE, .dir = dirs[WIDE], .id = dropped.id, .to = dirs[NARROW],
+               .name = wire_str_of("b")));
+    (void)settle();
+    DUE(deleted, NARROW);
+    ck_assert_uint_eq(noticed(deleted), 1);
+}
+END_TEST
+
+START_TEST(an_upload_has_no_class_until_it_is_renamed)
+{
+    const uint64_t uploads = make(make(INO_ROOT, ".tercet", S_IFDIR), "s3", S_IFDIR), upload = store(uploads, "put", SIZE);
+    const uint64_t file = store(dirs[WEAK], "file", SIZE);
+
+    ck_assert_uint_eq(fsm_class_due(w.f, upload), ids[WEAK] | CLASS_PROVISIONAL);
+    OK(w_rename(&w, uploads, "put", dirs[WEAK], "put", 0));
+    DUE(upload, WEAK);
+    ck_assert_uint_eq(noticed(upload), 1);
+    assign(DEFAULT, INO_ROOT);
+    (void)settle();
+    (void)copy(file, uploads, "copy");
+    DUE(file, WEAK);
+    OK(w_rename(&w, uploads, "copy", dirs[WIDE], "copy", 0));
+    DUE(file, WIDE);
+}
+END_TEST
+
+/* ---- Bounded work ---- */
+
+START_TEST(many_clones_cost_no_more_than_one)
+{
+    const uint64_t file = store(dirs[WEAK], "file", SIZE), tree = make(dirs[WEAK], "tree", S_IFDIR);
+    uint64_t before;
+    char name[16];
+
+    for (unsigned i = 0; i < MANY; i++) {
+        (void)snprintf(name, sizeof(name), "%u", i);
+        (void)copy(file, tree, name);
+    }
+    before = work_done();
+    OK(w_rename(&w, dirs[WEAK], "tree", dirs[WIDE], "tree", 0));
+    UNDECIDED(file);
+    ck_assert_uint_lt(work_done() - before, WORK_BUDGET / 8);
+    ck_assert_uint_gt(settle(), 1);
+    before = work_done();
+    DUE(file, WIDE);
+    ck_assert_uint_lt(work_done() - before, WORK_BUDGET / 64);
+    ck_assert_uint_eq(noticed(0), 1);
+    assign(NARROW, tree);
+    UNDECIDED(file);
+    ck_assert_uint_gt(settle(), 1);
+    DUE(file, NARROW);
+}
+END_TEST
+
+START_TEST(only_large_files_that_change_their_class_are_noticed)
+{
+    const uint64_t sub = make(dirs[WEAK], "sub", S_IFDIR), own = make(sub, "own", S_IFDIR), file = store(sub, "file", SIZE);
+
+    assign(NARROW, own);
+    (void)store(own, "file", SIZE);
+    (void)store(sub, "small", BLOCK_SIZE);
+    OK(w_rename(&w, dirs[WEAK], "sub", INO_ROOT, "sub", 0));
+    ck_assert_uint_eq(settle(), 0);
+    OK(w_rename(&w, INO_ROOT, "sub", dirs[WIDE], "sub", 0));
+    (void)settle();
+    ck_assert_uint_eq(fsm_reclassify_state(w.f).notices, 1);
+    ck_assert_uint_eq(noticed(file), 1);
+}
+END_TEST
+
+START_TEST(a_node_that_has_missed_notices_walks)
+{
+    struct class_notices_res res;
+
+    (void)store(dirs[WEAK], "f", SIZE);
+    for (unsigned i = 0; i <= CLASS_NOTICES_KEPT; i++) {
+        w.watermark = w.seq;
+        OK(w_rename(&w, dirs[i % 2], "f", dirs[1 - (i % 2)], "f", 0));
+    }
+    OK(fsm_class_notices(w.f, 1, &w.a, &res));
+    ck_assert(!res.walk && res.inos.n && res.last == 1 + res.inos.n);
+    OK(fsm_class_notices(w.f, 0, &w.a, &res));
+    ck_assert(res.walk && res.last == CLASS_NOTICES_KEPT + 1);
+    OK(fsm_class_notices(w.f, CLASS_NOTICES_KEPT + 2, &w.a, &res)); /* The metadata has been restored. */
+    ck_assert(res.walk && res.last == CLASS_NOTICES_KEPT + 1);
+}
+END_TEST
+
+START_TEST(an_upgrade_counts_older_clones_and_links)
+{
+    uint64_t file, linked, gone;
+
+    finish();
+    start_at(LEVEL_CLASSES);
+    file = store(dirs[WEAK], "file", SIZE);
+    linked = store(dirs[WEAK], "linked", SIZE);
+    gone = store(dirs[WIDE], "gone", SIZE);
+    (void)copy(file, dirs[DEFAULT], "copy");
+    (void)copy(gone, dirs[WIDE], "restored");
+    purge(dirs[WIDE], "gone", gone);
+    OK(w_link(&w, linked, dirs[NARROW], "link"));
+    ck_assert_int_eq(APPLY(CMD_RECLASSIFY, empty_msg, 0), -TC_E_VERSION);
+    ck_assert_uint_eq(class_rows(), 0);
+    DUE(gone, DEFAULT); /* It stays as it is. */
+    OK(APPLY(CMD_LEVEL, cmd_level, .level = LEVEL_NOW));
+    UNDECIDED(file);
+    UNDECIDED(linked);
+    UNDECIDED(gone);
+    (void)settle();
+    DUE(file, DEFAULT);
+    DUE(linked, NARROW);
+    DUE(gone, WIDE);
+}
+END_TEST
+
+/* ---- Random histories, judged by a model that searches all names ---- */
+
+enum { DIRS = 8, SLOTS = 24, OPERATIONS = 600, PADDING = 300 };
+
+static struct {
+    struct {
+        uint64_t ino;
+        int parent, rank; /* -1: the root, and none */
+    } dirs[DIRS];
+    struct {
+        int file, dir; /* The file is -1 if the name does not exist. */
+    } slots[SLOTS];
+    struct {
+        uint64_t ino;
+        int source; /* the file whose blocks it has, which may be itself */
+        int told;   /* the class that a storage node believes it to have */
+    } files[OPERATIONS];
+    int n_files;
+    uint64_t random;
+} m;
+
+static int draw(int n)
+{
+    m.random = (m.random * UINT64_C(6364136223846793005)) + 1442695040888963407;
+    return (int)((m.random >> 33) % (uint64_t)n);
+}
+
+static const char *name_of(char kind, int i, char out[16])
+{
+    (void)snprintf(out, 16, "%c%d", kind, i);
+    return out;
+}
+
+static uint64_t dir_ino(int dir)
+{
+    return dir < 0 ? INO_ROOT : m.dirs[dir].ino;
+}
+
+/* Returns -1 if nothing uses the file's blocks. */
+static int model_rank(int file)
+{
+    int safest = -1;
+
+    for (int s = 0; s < SLOTS; s++) {
+        int dir = m.slots[s].dir;
+
+        if (m.slots[s].file < 0 || m.files[m.slots[s].file].source != file)
+            continue;
+        while (dir >= 0 && m.dirs[dir].rank < 0)
+            dir = m.dirs[dir].parent;
+        safest = MAX(safest, dir < 0 ? WEAK : m.dirs[dir].rank);
+    }
+    return safest;
+}
+
+static void fill_slot(int s, int dir)
+{
+    const int other = m.slots[draw(SLOTS)].file, how = other < 0 ? 0 : draw(3), file = how == 2 ? other : m.n_files++;
+    char name[16];
+
+    if (how == 2) {
+        OK(w_link(&w, m.files[other].ino, dir_ino(dir), name_of('f', s, name)));
+    } else if (how == 1) {
+        m.files[file].ino = make(dir_ino(dir), name_of('f', s, name), S_IFREG);
+        m.files[file].source = share(m.files[file].ino, m.files[other].ino) == 0 ? m.files[other].source : -1;
+    } else {
+        m.files[file].ino = store(dir_ino(dir), name_of('f', s, name), SIZE);
+        m.files[file].source = file;
+    }
+    m.slots[s].file = file;
+    m.slots[s].dir = dir;
+    if (how == 0)
+        m.files[file].told = model_rank(file);
+}
+
+static void random_operation(void)
+{
+    const int s = draw(SLOTS), dir = draw(DIRS), to = draw(DIRS + 1) - 1, what = draw(10);
+    char name[16];
+
+    if (what == 0) {
+        m.dirs[dir].rank = draw(RANKS);
+        assign(m.dirs[dir].rank, dir_ino(dir));
+        for (int i = 0; i < m.n_files; i++)
+            m.files[i].told = -1; /* The nodes walk. */
+    } else if (what <= 2) {
+        if (w_rename(&w, dir_ino(m.dirs[dir].parent), name_of('d', dir, name), dir_ino(to), name, 0) == 0)
+            m.dirs[dir].parent = to;
+    } else if (m.slots[s].file < 0) {
+        fill_slot(s, to);
+    } else if (what <= 5) {
+        purge(dir_ino(m.slots[s].dir), name_of('f', s, name), m.files[m.slots[s].file].ino);
+        m.slots[s].file = -1;
+    } else {
+        OK(w_rename(&w, dir_ino(m.slots[s].dir), name_of('f', s, name), dir_ino(to), name, 0));
+        m.slots[s].dir = to;
+    }
+}
+
+/* A class is never too weak. Once the work is done it is exact, and a node that follows the notices knows it. */
+static void judge(void)
+{
+    const struct reclassify_state state = fsm_reclassify_state(w.f);
+    const uint64_t from = notices_read;
+
+    for (int i = 0; i < m.n_files; i++) {
+        const int rank = m.files[i].source == i ? model_rank(i) : -1;
+        uint64_t due;
+        int found = 0;
+
+        if (rank < 0)
+            continue;
+        due = fsm_class_due(w.f, m.files[i].ino);
+        notices_read = from;
+        if (due == CLASS_PROVISIONAL) {
+            ck_assert(state.undecided);
+            m.files[i].told = noticed(m.files[i].ino) ? -1 : m.files[i].told;
+            continue;
+        }
+        while (ids[found] != due)
+            ck_assert_int_lt(++found, RANKS);
+        ck_assert_int_ge(found, rank);
+        if (noticed(m.files[i].ino) || m.files[i].told < 0 || found == DEFAULT)
+            m.files[i].told = found;
+        if (!state.has_work) {
+            ck_assert_int_eq(found, rank);
+            ck_assert_int_eq(m.files[i].told, rank);
+        }
+    }
+    notices_read = state.notices;
+}
+
+START_TEST(random_histories)
+{
+    char name[16];
+
+    memset(&m, 0, sizeof(m));
+    m.random = (uint64_t)_i;
+    for (int d = 0; d < DIRS; d++) {
+        m.dirs[d].ino = make(INO_ROOT, name_of('d', d, name), S_IFDIR);
+        m.dirs[d].parent = m.dirs[d].rank = -1;
+        for (int i = 0; i < PADDING; i++) /* A directory then takes more than one entry. */
+            (void)make(m.dirs[d].ino, name_of('p', i, name), S_IFIFO);
+    }
+    for (int s = 0; s < SLOTS; s++)
+        m.slots[s].file = -1;
+    for (int i = 0; i < OPERATIONS; i++) {
+        random_operation();
+        if (i % 40 == 39) { /* Directories that have their own class would stop all inheritance. */
+            for (int d = 2; d < DIRS; d++) {
+                OK(APPLY(CMD_CLASS, cmd_class, .req = {.op = CLASS_SET, .ino = dir_ino(d)}, .has_req = true));
+                m.dirs[d].rank = -1;
+            }
+            for (int k = 0; k < m.n_files; k++)
+                m.files[k].told = -1;
+        }
+        judge();
+        for (int steps = draw(4); steps > 0 && fsm_reclassify_state(w.f).has_work; steps--) {
+            step();
+            judge();
+        }
+    }
+    for (int s = 0; s < SLOTS; s++) {
+        if (m.slots[s].file >= 0)
+            purge(dir_ino(m.slots[s].dir), name_of('f', s, name), m.files[m.slots[s].file].ino);
+    }
+    (void)settle();
+    ck_assert_uint_eq(class_rows(), 0);
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *const tests[] = {the_safest_clone_decides, the_order_follows_edits_and_removals,
+                                  a_copy_inherits_the_blocks_of_its_original,
+                                  a_copy_into_the_default_class_gets_its_own_replicas, snapshots_keep_the_class_of_deleted_files,
+                                  previous_versions_claim_nothing, trees_keep_their_class_outside_the_namespace,
+                                  an_upload_has_no_class_until_it_is_renamed, many_clones_cost_no_more_than_one,
+                                  only_large_files_that_change_their_class_are_noticed, a_node_that_has_missed_notices_walks,
+                                  an_upgrade_counts_older_clones_and_links};
+    Suite *suite = suite_create("fsm-class-sharing");
+    TCase *all = tcase_create("all");
+    SRunner *runner = srunner_create(suite);
+
+    tcase_add_checked_fixture(all, start, finish);
+    tcase_set_timeout(all, 60);
+    for (size_t i = 0; i < ARRAY_SIZE(tests); i++)
+        tcase_add_test(all, tests[i]);
+    tcase_add_loop_test(all, random_histories, 0, 10);
+    suite_add_tcase(suite, all);
+    srunner_run_all(runner, CK_ENV);
+    srunner_free(runner);
+    return 0;
+}
