@@ -164,7 +164,7 @@ static const char *why_replicated(struct replica_walk *c, const struct status_cl
         return status_format(&c->pool, "migration is stalled, because %s", class_stall_of(class).cause);
     if (class->waits & (STATUS_BIT(CLASS_WAIT_HOLDER_DOWN) | STATUS_BIT(CLASS_WAIT_HOLDERS_FULL)))
         return status_format(&c->pool, "migration waits, because %s", class_stall_of(class).cause);
-    return "it is waiting for its turn, or is too scattered for a stripe. A renamed file waits for a scrub or `tercet class set`";
+    return "it is waiting for its turn, or is too scattered for a stripe";
 }
 
 void stripe_walk_chunk(struct replica_walk *c, struct chunk_replicas *k)

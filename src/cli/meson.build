@@ -5,6 +5,7 @@ cli_sources = files(
   'cluster_known_servers.c',
   'cluster/cmd_class.c',
   'cluster/cmd_class_define.c',
+  'cluster/cmd_class_get.c',
   'cluster/cmd_class_list.c',
   'cluster/cmd_class_resume.c',
   'cluster/cmd_clean.c',

@@ -5,9 +5,7 @@
  */
 #include "cli/cluster/cmd_class.h"
 
-#include <libgen.h>
 #include <stdio.h>
-#include <sys/stat.h>
 
 #include "cli/cluster/data.h"
 #include "cli/mount/mount_request.h"
@@ -112,37 +110,6 @@ static int run_set(struct context *c)
                ? "Data that has moved to another class stays there until it is overwritten."
                : "Its idle data moves in the background; see `tercet class list`.");
     return args.wait ? class_await(c, name) : 0;
-}
-
-/* This goes through the mount, so it needs no key. An older leader names no class, and indeed has only the default one. */
-static int run_get(struct context *c)
-{
-    const char *path = c->cli->args[0];
-    char real[PATH_MAX], name[CLASS_NAME_MAX + 1] = CLASS_DEFAULT_NAME;
-    struct snapshot_list_res res;
-    struct stat st;
-    bool inherited;
-    int fd, r;
-
-    if (!realpath(path, real) || stat(real, &st) < 0)
-        return cli_fail_on(c->cli, path, errno);
-    fd = mount_dir_open(c->cli, S_ISDIR(st.st_mode) ? path : dirname(real), NULL);
-    if (fd < 0)
-        return CLI_FAILED;
-    r = mount_request(fd, MSG_SNAPSHOT_LIST, &(struct snapshot_list_req){.has_ctx = true, .after = SNAPSHOT_LIST_SETTINGS}, &res);
-    close_fd(&fd);
-    if (r)
-        return mount_report_error(c->cli, "storage classes", path, r);
-    if (class_name_valid(res.settings.class_name))
-        (void)snprintf(name, sizeof(name), "%.*s", (int)res.settings.class_name.n, res.settings.class_name.p);
-    inherited = !S_ISDIR(st.st_mode) || !res.settings.own_class;
-    if (!S_ISDIR(st.st_mode) && st.st_nlink > 1)
-        cli_note(c->cli, "%s has several hard links, and takes the class of the oldest one, which may differ", cli_quote(path));
-    if (c->json)
-        json_print(json_pack("{s:s,s:b}", "class", name, "inherited", inherited));
-    else
-        printf("%s%s\n", name, inherited ? " (inherited)" : "");
-    return 0;
 }
 
 static int refuse_removal(struct context *c, const char *name)
@@ -278,7 +245,8 @@ static const struct subcommand commands[] = {
      .needs = NEEDS_MOUNT, .changes = true, .check = parse, .run = run_set},
     {.words = "unset", .args = "DIR", .brief = "let a directory inherit its class again", .options = "servers", .needs = NEEDS_MOUNT,
      .changes = true, .run = run_set},
-    {.words = "get", .args = "PATH", .brief = "show the class of a file or directory", .needs = NEEDS_MOUNT, .run = run_get},
+    {.words = "get", .args = "PATH", .brief = "show the class of a path, and any other that a file's data has", .options = "servers",
+     .needs = NEEDS_MOUNT, .run = class_run_get},
     {.words = "edit", .args = "NAME", .brief = "change the given settings, and keep the others", .options = SETTINGS " wait survive",
      .needs = NEEDS_CLUSTER, .changes = true, .op = CLASS_EDIT, .check = parse_edit, .run = run_define},
     {.words = "remove", .args = "NAME", .brief = "remove a class; if it has data, --into must name another", .options = "into wait",

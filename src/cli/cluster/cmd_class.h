@@ -28,6 +28,10 @@ const struct status_class *class_in_status(const struct meta_status *leader, con
 int class_run_add(struct context *c, const struct class_arguments *args);
 int class_run_edit(struct context *c, const struct class_arguments *args);
 
+/* ---- cmd_class_get.c ---- */
+
+int class_run_get(struct context *c);
+
 /* ---- cmd_class_list.c ---- */
 
 int class_run_list(struct context *c, const struct class_arguments *args);

@@ -1,0 +1,154 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Copied, cloned, restored, renamed and uploaded files reach their directory's class without a scrub, and `class get` tells the truth."""
+import json
+import os
+import shutil
+import subprocess
+
+import suite
+from cluster import have_root, need_fuse, program
+from s3 import Client, S3Gateway, make_key
+from six_disks import NODES, SixDisks
+
+suite.declare()
+
+DATA = os.urandom(2 << 20)
+STRONG, WEAK = {'class': 'strong', 'k': 4, 'm': 2}, {'class': 'weak', 'k': 2, 'm': 1}
+
+
+def store(path):
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    with open(path, 'wb') as f:
+        f.write(DATA)
+        os.fsync(f)
+
+
+def copy(source, target):
+    """Copies as `cp` does. A refused clone is completed by the kernel or the mount."""
+    with open(source, 'rb') as f, open(target, 'wb') as g:
+        while os.copy_file_range(f.fileno(), g.fileno(), len(DATA)):
+            pass
+        os.fsync(g)
+
+
+def wait(c, top):
+    subprocess.check_call(['sync', '-f', top])
+    c.tercet('class', 'list', '--wait', timeout=180)
+
+
+def otherwise(c, path):
+    doc = json.loads(c.tercet('class', 'get', '--json', path).stdout)
+    with open(path, 'rb') as f:
+        assert doc['data_checked'] and f.read() == DATA, doc
+    return doc['stored_otherwise']
+
+
+def is_shared(c, path):
+    return any('of_inode' in chunk for chunk in json.loads(c.tercet('locate', '--json', path).stdout)['chunks'])
+
+
+@suite.step
+def renames(c, top):
+    store(top + '/plain/file')
+    store(top + '/plain/tree/sub/file')
+    wait(c, top)
+    os.rename(top + '/plain/file', top + '/weak/file')
+    os.rename(top + '/plain/tree', top + '/strong/tree')
+    wait(c, top)
+    assert otherwise(c, top + '/weak/file') == otherwise(c, top + '/strong/tree/sub/file') == []
+    os.rename(top + '/weak/file', top + '/plain/file')
+    assert otherwise(c, top + '/plain/file') == [WEAK]
+    said = c.tercet('class', 'get', top + '/plain/file').stdout
+    assert said == 'default (inherited)\nSome of its data is stored in the class weak, as 2+1.\n', said
+
+
+@suite.step
+def copies(c, top):
+    store(top + '/plain/original')
+    copy(top + '/plain/original', top + '/strong/copy')
+    wait(c, top)
+    assert is_shared(c, top + '/strong/copy') and otherwise(c, top + '/strong/copy') == [{'class': 'default', 'k': 1, 'm': 2}]
+    os.rename(top + '/plain/original', top + '/weak/original')
+    wait(c, top)
+    assert otherwise(c, top + '/strong/copy') == [] and otherwise(c, top + '/weak/original') == [STRONG]
+    copy(top + '/strong/copy', top + '/plain/replicated')
+    assert otherwise(c, top + '/plain/replicated') == []
+
+
+@suite.step
+def clones_and_links(c, top):
+    store(top + '/weak/tree/file')
+    store(top + '/weak/linked')
+    wait(c, top)
+    c.tercet('clone', top + '/weak/tree', top + '/strong/clone')
+    os.link(top + '/weak/linked', top + '/strong/link')
+    wait(c, top)
+    assert otherwise(c, top + '/strong/clone/file') == otherwise(c, top + '/strong/link') == []
+    os.unlink(top + '/strong/link')
+    wait(c, top)
+    assert otherwise(c, top + '/weak/linked') == []
+
+
+@suite.step
+def restores(c, top):
+    for name in 'rolled/file', 'rolled/deleted', 'trashed':
+        store(top + '/strong/' + name)
+    os.mkdir(top + '/strong/rolled/.snapshots/before')
+    os.truncate(top + '/strong/rolled/file', 1)
+    c.tercet('snapshot', 'restore', top + '/strong/rolled', 'before')
+    os.unlink(top + '/strong/rolled/deleted')
+    os.unlink(top + '/strong/trashed')
+    c.tercet('trash', 'restore', top + '/strong/trashed')
+    c.tercet('trash', 'empty', top + '/strong/rolled')
+    c.tercet('class', 'set', 'weak', top, '--wait', timeout=180)  # All nodes examine their data again.
+    for name in 'rolled/file', 'rolled/.snapshots/before/deleted', 'trashed':
+        assert otherwise(c, top + '/strong/' + name) == [], name
+
+
+@suite.step
+def objects(c, top):
+    key = make_key(c, 'writer', '--role=write', '--directory=/s3')
+    gateway = S3Gateway(c).start_serving(key)
+    client = Client(gateway, key)
+    for name in 'weak', 'strong':
+        client.request('PUT', '/' + name).expect()
+        c.tercet('class', 'set', name, top + '/s3/' + name)
+    upload = client.create_upload('/weak/object')
+    parts = {1: client.put_part('/weak/object', upload, 1, DATA)}
+    wait(c, top)  # The nodes now take the upload for one that is not complete.
+    client.complete('/weak/object', upload, parts).expect()
+    wait(c, top)
+    assert otherwise(c, top + '/s3/weak/object') == []
+    client.request('PUT', '/strong/object', x_amz_copy_source='/weak/object').expect()
+    wait(c, top)
+    assert otherwise(c, top + '/s3/strong/object') == []
+    gateway.stop()
+
+
+@suite.step
+def without_a_key(c, top):
+    store(top + '/strong/public')
+    if have_root('running a command as another user'):
+        os.chmod(c.dir, 0o755)
+        p = subprocess.run([shutil.copy(program('tercet'), c.dir), 'class', 'get', '--json', top + '/strong/public'], user=65534,
+                           capture_output=True, text=True, check=True)
+        assert json.loads(p.stdout) == {'class': 'strong', 'inherited': True, 'data_checked': False} and 'not all data' in p.stderr, p
+
+
+def main():
+    need_fuse()
+    with SixDisks(metas=1, cluster_conf='pg_count=16') as c:
+        c.start().set_kinds(NODES)
+        c.wait_healthy()
+        top = c.mount(options='allow_other' if os.geteuid() == 0 else '').path
+        for name, code in ('strong', '4+2'), ('weak', '2+1'):
+            c.tercet('class', 'add', name, '--code=' + code, '--after=0', '--yes')
+        for name, directory in ('strong', 'strong'), ('weak', 'weak'), ('default', 'plain'):
+            os.mkdir(top + '/' + directory)
+            c.tercet('class', 'set', name, top + '/' + directory)
+        for step in renames, copies, clones_and_links, restores, objects, without_a_key:
+            step(c, top)
+
+
+main()
