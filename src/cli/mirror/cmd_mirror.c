@@ -577,7 +577,7 @@ static const struct cli_option options[] = {
     {.name = "quick", .text = "compare names and attributes, but not content", .flag = &command.quick},
     {.name = "repair", .text = "make the copy match the source, preserving what is replaced", .flag = &command.repair},
     {.name = "force", .text = "continue even if the source cannot be reached", .flag = &command.force},
-    {.name = "own-keys", .text = "only create the directories that had their own keys", .flag = &command.own_keys},
+    {.name = "own-keys", .text = "only create the directories that had their own keys or a class", .flag = &command.own_keys},
     {0},
 };
 

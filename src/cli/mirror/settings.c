@@ -137,7 +137,6 @@ static const struct field settings_fields[] = {
 
 struct restorer {
     struct context *context;
-    bool own_keys;
     int top;
     char *in_cluster; /* the path of the top from the root of the filesystem; only for --own-keys */
 };
@@ -165,7 +164,7 @@ static int open_below(int top, const char *path, bool parents)
     return fd;
 }
 
-static int create_with_own_keys(struct restorer *t, const char *path)
+static int create_with_own_keys(struct restorer *t, const char *path, const json_t *o TC_UNUSED)
 {
     char *full = tc_asprintf("%s/%s", t->in_cluster, path), why[600];
     int parent = open_below(t->top, path, true), r;
@@ -210,6 +209,30 @@ static int restore_class(struct restorer *t, uint64_t ino, const char *name)
         return 0;
     return mirror_fail_as(FAIL_NOT_FOUND, "this cluster has no storage class %s; add it with `tercet class add`, and run this command "
                           "again", cli_quote(name));
+}
+
+/* The files would otherwise be stored as replicas first, and might not fit. Copying them also restores the directory's mode. */
+static int create_with_class(struct restorer *t, const char *path, const json_t *o)
+{
+    const char *slash = strrchr(path, '/');
+    int parent = open_below(t->top, path, true), fd = -1, r;
+    struct stat st, top;
+
+    if (parent >= 0 && (mkdirat(parent, slash ? slash + 1 : path, 0700) == 0 || errno == EEXIST))
+        fd = open_below(t->top, path, false);
+    if (fd < 0 || fstat(fd, &st) < 0 || fstat(t->top, &top) < 0)
+        r = mirror_fail_errno("cannot create it");
+    else if (st.st_dev != top.st_dev)
+        r = mirror_fail_as(FAIL_REFUSED, "it is on another filesystem");
+    else if (ioctl(fd, TERCET_IOC_SYNC) < 0)
+        r = mirror_fail_errno("cannot sync it");
+    else
+        r = restore_class(t, st.st_ino, json_text(o, "class", ""));
+    if (r == 0)
+        printf("%s has the class %s\n", cli_quote(path), cli_quote(json_text(o, "class", "")));
+    close_fd(&parent);
+    close_fd(&fd);
+    return r;
 }
 
 static int restore_schedule(int fd, const json_t *schedule)
@@ -266,38 +289,59 @@ static char *path_in_cluster(const char *dir)
     return path;
 }
 
-static int restore_all(struct cli *cli, struct restorer *t, const json_t *list)
+struct tally {
+    size_t done, failed;
+};
+
+/* Calls @restore for each directory that has the setting @key, or for all if that is NULL. */
+static struct tally restore_each(struct restorer *t, const json_t *list, const char *key,
+                                 int (*restore)(struct restorer *t, const char *path, const json_t *o))
 {
-    size_t i, done = 0, failed = 0;
+    struct tally n = {0};
     const json_t *o;
+    size_t i;
 
     json_array_foreach(list, i, o) {
         char *path;
 
-        if (t->own_keys && !json_is_true(json_object_get(o, "own_keys")))
+        if (key && !json_is_true(json_object_get(o, key)) && !*json_text(o, key, ""))
             continue;
         path = path_decode(json_text(o, "path", ""));
-        if ((t->own_keys ? create_with_own_keys(t, path) : restore_directory(t, path, o)) == 0) {
-            done++;
+        if (restore(t, path, o) == 0) {
+            n.done++;
         } else {
-            failed++;
-            (void)cli_fail(cli, mirror_failure(), "%s: %s", cli_quote(path), mirror_error());
+            n.failed++;
+            (void)cli_fail(t->context->cli, mirror_failure(), "%s: %s", cli_quote(path), mirror_error());
         }
         mirror_error_clear();
         free(path);
     }
-    if (!t->own_keys)
-        printf("Restored the settings of %zu of %zu directories\n", done, done + failed);
-    else if (done + failed == 0)
+    return n;
+}
+
+/* The classes come second, because their directories may be in those that have their own keys. */
+static int restore_before_files(struct restorer *t, const json_t *list)
+{
+    const struct tally n = restore_each(t, list, "own_keys", create_with_own_keys);
+
+    if (n.done + n.failed == 0)
         printf("No directory had its own keys\n");
-    return failed ? CLI_FAILED : CLI_OK;
+    return n.failed || restore_each(t, list, "class", create_with_class).failed ? CLI_FAILED : CLI_OK;
+}
+
+static int restore_all(struct restorer *t, const json_t *list)
+{
+    const struct tally n = restore_each(t, list, NULL, restore_directory);
+
+    printf("Restored the settings of %zu of %zu directories\n", n.done, n.done + n.failed);
+    return n.failed ? CLI_FAILED : CLI_OK;
 }
 
 int settings_restore(struct context *c, bool own_keys)
 {
     const char *file = c->cli->args[0], *dir = c->cli->args[1];
     json_t *doc = document_read(AT_FDCWD, file, file);
-    struct restorer t = {.context = c, .own_keys = own_keys};
+    struct restorer t = {.context = c};
     int status;
 
     if (!doc && errno == ENOENT)
@@ -316,7 +360,7 @@ int settings_restore(struct context *c, bool own_keys)
     else if (own_keys && !t.in_cluster)
         status = cli_fail(c->cli, FAIL_REFUSED, "%s must be on a mount of the whole filesystem", cli_quote(dir));
     else
-        status = restore_all(c->cli, &t, json_object_get(doc, "directories"));
+        status = (own_keys ? restore_before_files : restore_all)(&t, json_object_get(doc, "directories"));
     close_fd(&t.top);
     json_decref(doc);
     return status;

@@ -15,6 +15,6 @@ char *settings_collect(int top, const char **out_versioned); /* That is the path
 
 /*
  * Carries out `tercet mirror settings FILE DIR`, and returns an exit status. With @own_keys, it only creates the directories that have
- * their own keys, which must precede the files.
+ * their own keys or a storage class, which must precede the files.
  */
 int settings_restore(struct context *c, bool own_keys);

@@ -135,8 +135,13 @@ def restored_directories(c, top):
     settings = json.loads(read(c.dir + '/copy/settings.json'))['directories']
     assert {d['path']: d['class'] for d in settings} == {'.': 'copies', 'hot': 'default'}, settings
     os.makedirs(top + '/back/hot')
-    c.tercet('mirror', 'settings', c.dir + '/copy/settings.json', top + '/back')
-    assert [run(c, 'get %s/%s' % (top, path)) for path in ('back', 'back/hot')] == ['copies\n', 'default\n']
+    os.mkdir(top + '/empty')
+    for name, options in ('back', []), ('empty', ['--own-keys']):  # That option comes before the files, and creates the directories.
+        c.tercet('mirror', 'settings', *options, c.dir + '/copy/settings.json', top + '/' + name)
+        assert [run(c, 'get %s/%s%s' % (top, name, path)) for path in ('', '/hot')] == ['copies\n', 'default\n']
+    write(c.dir + '/unknown.json', json.dumps({'format': 1, 'directories': [{'path': 'a/b', 'class': 'unknown'}]}))
+    p = c.tercet('mirror', 'settings', '--own-keys', c.dir + '/unknown.json', top + '/empty', check=False)
+    assert p.returncode == 1 and 'no storage class unknown' in p.stdout, p
 
 
 @suite.step
