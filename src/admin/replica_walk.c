@@ -3,7 +3,7 @@
  * Walks over the chunks of a file and reads each one from all of its replicas. replica_walk.h describes the contract.
  *
  * A clone consists of several layers (PROTOCOL 16.2), each of which is searched and read. If a node replies that the placement group has a
- * newer epoch, the walk fetches the cluster map again and repeats the READ.
+ * newer epoch, the walk fetches the cluster map again and repeats all its requests for that layer of the chunk.
  */
 #include "admin/replica_walk.h"
 
@@ -92,16 +92,51 @@ static bool read_replicas(struct replica_walk *c, const struct data_layer *y, st
     return true;
 }
 
-struct replica_version replica_walk_fetch(struct replica_walk *c, const struct chunk_replicas *k, unsigned i, struct rpc_answer *answer)
+/* Returns the replica through which to read the chunk's stripes, or k->n if there is nothing to read. */
+static unsigned stripe_reader(const struct chunk_replicas *k)
 {
+    unsigned best = k->n;
+
+    for (unsigned i = 0; i < k->n && k->stubs->n && !k->stubs->unreadable; i++) {
+        if (k->versions[i].status == 0 && (best == k->n || k->versions[i].stubs > k->versions[best].stubs))
+            best = i;
+    }
+    return best;
+}
+
+/* Reads the chunk as a client without direct reads would, and so through a replica's stubs. Returns like read_replicas(). */
+static bool read_stripes(struct replica_walk *c, struct chunk_replicas *k)
+{
+    const unsigned i = k->reader = stripe_reader(k);
     struct read_item item = {.pg = k->pg, .pg_epoch = k->p->epoch, .ino = k->layer->ino, .index = k->index, .count = DATA_CHUNK_BLOCKS,
                              .data = true, .below = k->layer->below};
     const struct read_req read = {.barrier = c->d.map->epoch, .items = {&item, 1}};
-    const struct rpc_request req = {.type = MSG_READ, .cluster = c->d.tag, .body = &read, .stores = &k->stores[i]->store,
-                                    .timeout_ms = READ_TIMEOUT_MS};
+    struct rpc_request req = {.type = MSG_READ, .cluster = c->d.tag, .body = &read, .timeout_ms = READ_TIMEOUT_MS};
 
-    storage_query_send(&c->d, (const char *const *)&k->stores[i]->endpoint, 1, &req, answer);
-    return version_of(answer);
+    if (i == k->n)
+        return true;
+    req.stores = &k->stores[i]->store;
+    k->fetched = rpc_answer_new(c->d.f);
+    storage_query_send(&c->d, (const char *const *)&k->stores[i]->endpoint, 1, &req, k->fetched);
+    k->fetched_version = version_of(k->fetched);
+    return k->fetched_version.status != -TC_E_STALE_EPOCH || !follow_map(&c->d, k->pg);
+}
+
+/* Sends all requests for the layer @y of the chunk c->at. Returns like read_replicas(). */
+static bool read_layer(struct replica_walk *c, const struct data_layer *y, struct chunk_replicas *k)
+{
+    if (!read_replicas(c, y, k))
+        return false;
+    stripe_walk_versions(c, k);
+    stripe_walk_ask(c, k);
+    return !c->data || read_stripes(c, k);
+}
+
+static void replies_fini(struct chunk_replicas *k)
+{
+    for (unsigned i = 0; i < k->n; i++)
+        status_fini(&k->scrubs[i]);
+    rpc_answers_fini(k->answers, k->n);
 }
 
 void replica_walk_visit(struct replica_walk *c)
@@ -114,14 +149,12 @@ void replica_walk_visit(struct replica_walk *c)
     for (const struct data_layer *y = c->file.layers; y < end && y->size > (uint64_t)c->at * DATA_CHUNK_BYTES; y++) {
         struct chunk_replicas k;
 
-        while (!read_replicas(c, y, &k))
-            rpc_answers_fini(k.answers, k.n);
-        stripe_walk_chunk(c, &k);
+        for (; !read_layer(c, y, &k); fiber_release(c->d.f, mark))
+            replies_fini(&k);
+        stripe_walk_add(c, &k);
         if (c->file.n_layers == 1 || !is_nothing(&k))
             c->chunk(c, &k);
-        for (unsigned i = 0; i < k.n; i++)
-            status_fini(&k.scrubs[i]);
-        rpc_answers_fini(k.answers, k.n);
+        replies_fini(&k);
         fiber_release(c->d.f, mark);
     }
     if (c->chunk_end)

@@ -25,6 +25,7 @@ struct replica_version {
 struct chunk_stubs {
     uint32_t n, unreadable;
     uint64_t versions[DATA_CHUNK_BLOCKS][2]; /* of the stubs, as in chunk_stripes_req */
+    bool shown[DATA_CHUNK_BLOCKS];           /* The layer has a version of the block, and no upper layer hides it. */
     bool stub[DATA_CHUNK_BLOCKS];            /* on some replica */
     bool replicated[DATA_CHUNK_BLOCKS];      /* Some replica has the bytes. */
     uint8_t health[DATA_CHUNK_BLOCKS];       /* enum stripe_health; INTACT for a block that needs no stripe */
@@ -47,6 +48,10 @@ struct chunk_replicas {
     struct replica_version versions[PG_VOTERS_MAX];
     struct scrub_status scrubs[PG_VOTERS_MAX]; /* each node's scrub report, if the walk has `scrubbed` set */
     struct chunk_stubs *stubs;
+    /* If the walk reads data, the replica @reader has also read the chunk through its stubs, unless @fetched is NULL. */
+    unsigned reader;
+    struct rpc_answer *fetched;
+    struct replica_version fetched_version;
 };
 
 /* The results of `explain` and `locate`. A replica has a `version` if its node has answered, and `of_inode` is chunk_replicas.of. */
@@ -100,11 +105,13 @@ void replica_walk_visit(struct replica_walk *c);
 bool replica_walk_next(struct replica_walk *c);
 void replica_walk_fini(struct replica_walk *c);
 
-/* Reads the chunk's bytes from replica @i as a client without direct reads would, and so through its stubs. */
-struct replica_version replica_walk_fetch(struct replica_walk *c, const struct chunk_replicas *k, unsigned i, struct rpc_answer *answer);
-
-/* stripe_walk.c. The walk calls these for each layer of a chunk, which sets k->stubs, and at its end. */
-void stripe_walk_chunk(struct replica_walk *c, struct chunk_replicas *k);
+/*
+ * stripe_walk.c. For each layer of a chunk, the walk sets k->stubs from the replies and asks for the stripes. It may repeat those steps, so
+ * only stripe_walk_add() changes the result.
+ */
+void stripe_walk_versions(const struct replica_walk *c, struct chunk_replicas *k);
+void stripe_walk_ask(struct replica_walk *c, const struct chunk_replicas *k);
+void stripe_walk_add(struct replica_walk *c, const struct chunk_replicas *k);
 void stripe_walk_end(struct replica_walk *c);
 /* Adds the key `storage` to @doc, and returns that. */
 json_t *stripe_walk_json(const struct replica_walk *c, json_t *doc);

@@ -121,7 +121,7 @@ static void add_stripe(struct replica_walk *c, const struct chunk_replicas *k, c
     c->storage.stored_bytes += view->stored_bytes;
 }
 
-static void find_stripes(struct replica_walk *c, struct chunk_replicas *k)
+void stripe_walk_ask(struct replica_walk *c, const struct chunk_replicas *k)
 {
     const struct stripe_view_list *all = &c->storage.stripes;
     uint64_t verified[RECENT_STRIPES];
@@ -130,6 +130,8 @@ static void find_stripes(struct replica_walk *c, struct chunk_replicas *k)
     struct chunk_stripes_res res = {0};
     bool answered;
 
+    if (!k->stubs->n)
+        return;
     for (; c->data && req.verified.n < MIN(all->n, (size_t)RECENT_STRIPES); req.verified.n++)
         verified[req.verified.n] = all->items[all->n - 1 - req.verified.n].id;
     answered = ask_for_stripes(c, k, &req, &res);
@@ -139,11 +141,8 @@ static void find_stripes(struct replica_walk *c, struct chunk_replicas *k)
         k->stubs->health[b] = answered ? res.health.p[b] : STRIPE_IS_UNAVAILABLE;
         k->stubs->unreadable += k->stubs->health[b] < STRIPE_IS_DEGRADED;
     }
-    c->storage.unreadable_bytes += (uint64_t)k->stubs->unreadable * BLOCK_SIZE;
     if (answered)
         k->stubs->found = res;
-    STATUS_FOREACH(st, k->stubs->found.stripes)
-        add_stripe(c, k, st);
 }
 
 /* Says why the file's own replicated blocks are not in a stripe. */
@@ -167,35 +166,46 @@ static const char *why_replicated(struct replica_walk *c, const struct status_cl
     return "it is waiting for its turn, or is too scattered for a stripe";
 }
 
-void stripe_walk_chunk(struct replica_walk *c, struct chunk_replicas *k)
+void stripe_walk_versions(const struct replica_walk *c, struct chunk_replicas *k)
 {
-    struct file_storage *sum = &c->storage;
     struct chunk_stubs *stubs = k->stubs = fiber_alloc(c->d.f, sizeof(*stubs), NULL);
-    struct chunk_stripes_res res = {0};
 
     memset(stubs->health, STRIPE_IS_INTACT, sizeof stubs->health);
     for (const struct replica_version *v = k->versions; v < k->versions + k->n; v++) {
-        if (v->status < 0)
-            continue;
-        take_versions(v, k, stubs);
-        if (v->blocks > v->stubs && !k->of)
-            sum->mtime = MAX(sum->mtime, v->res.items.items[0].mtime);
+        if (v->status == 0)
+            take_versions(v, k, stubs);
     }
     for (uint32_t b = 0; b < DATA_CHUNK_BLOCKS; b++) {
-        const uint64_t replicated = stubs->replicated[b] && !stubs->stub[b] && !c->hidden[b] ? BLOCK_SIZE : 0;
-
-        stubs->stub[b] = stubs->stub[b] && !c->hidden[b];
-        c->hidden[b] = c->hidden[b] || stubs->versions[b][0];
+        stubs->shown[b] = stubs->versions[b][0] && !c->hidden[b];
+        stubs->stub[b] = stubs->stub[b] && stubs->shown[b];
         if (!stubs->stub[b])
             stubs->versions[b][0] = stubs->versions[b][1] = 0;
         stubs->n += stubs->stub[b];
+    }
+}
+
+void stripe_walk_add(struct replica_walk *c, const struct chunk_replicas *k)
+{
+    const struct chunk_stubs *stubs = k->stubs;
+    struct file_storage *sum = &c->storage;
+    struct chunk_stripes_res res = {0};
+
+    for (const struct replica_version *v = k->versions; v < k->versions + k->n; v++) {
+        if (v->status == 0 && v->blocks > v->stubs && !k->of)
+            sum->mtime = MAX(sum->mtime, v->res.items.items[0].mtime);
+    }
+    for (uint32_t b = 0; b < DATA_CHUNK_BLOCKS; b++) {
+        const uint64_t replicated = stubs->shown[b] && stubs->replicated[b] && !stubs->stub[b] ? BLOCK_SIZE : 0;
+
+        c->hidden[b] = c->hidden[b] || stubs->shown[b];
         sum->replicated_bytes += replicated;
         sum->own_bytes += k->of ? 0 : replicated;
         sum->stored_bytes += replicated * k->p->n;
     }
     sum->striped_bytes += (uint64_t)stubs->n * BLOCK_SIZE;
-    if (stubs->n)
-        find_stripes(c, k);
+    sum->unreadable_bytes += (uint64_t)stubs->unreadable * BLOCK_SIZE;
+    STATUS_FOREACH(st, stubs->found.stripes)
+        add_stripe(c, k, st);
     if (!sum->present && storage_query_leader(&c->d)->layouts.n && ask(c, k, &(struct chunk_stripes_req){.ino = c->file.ino}, &res) == 0)
         sum->class_id = res.class_id;
     sum->present = sum->present || stubs->n || storage_query_leader(&c->d)->layouts.n;

@@ -162,31 +162,18 @@ static void compare_block(struct verify *v, uint32_t index, uint32_t b, const st
     v->lost += !best || v->fate[b] == FATE_STRIPE_LOST;
 }
 
-/* Returns the replica through which to read the chunk's stripes, or k->n if there is nothing to read. */
-static unsigned stripe_reader(const struct chunk_replicas *k)
-{
-    unsigned best = k->n;
-
-    for (unsigned i = 0; i < k->n && k->stubs->n && !k->stubs->unreadable; i++) {
-        if (k->versions[i].status == 0 && (best == k->n || k->versions[i].stubs > k->versions[best].stubs))
-            best = i;
-    }
-    return best;
-}
-
 static void on_chunk(struct replica_walk *copies, const struct chunk_replicas *k)
 {
     struct verify *v = container_of(copies, struct verify, c);
     struct copy *c = tc_calloc(k->n + 1, sizeof *c);
-    const unsigned reader = copies->data ? stripe_reader(k) : k->n;
-    struct rpc_answer *fetched = reader < k->n ? rpc_answer_new(copies->d.f) : NULL;
 
     for (unsigned i = 0; i < k->n; i++) {
-        const struct replica_version got = i == reader ? replica_walk_fetch(copies, k, i, fetched) : k->versions[i];
+        const bool fetched = k->fetched && i == k->reader;
+        const struct replica_version *got = fetched ? &k->fetched_version : &k->versions[i];
 
-        c[i].status = got.status;
+        c[i].status = got->status;
         if (c[i].status == 0)
-            c[i].status = copy_decode(&got.res, copies->data, fetched && i == reader ? fetched->payload : k->answers[i].payload, &c[i]);
+            c[i].status = copy_decode(&got->res, copies->data, fetched ? k->fetched->payload : k->answers[i].payload, &c[i]);
         if (c[i].status == 0)
             continue;
         v->unanswered++;

@@ -197,7 +197,7 @@ START_TEST(a_replica_that_fails_to_answer_vouches_for_nothing)
 }
 END_TEST
 
-static bool asked_again;
+static bool asked_again, verified;
 
 static int count_bad_fragments(struct fiber *f, void *arg)
 {
@@ -213,6 +213,7 @@ static int count_bad_fragments(struct fiber *f, void *arg)
     ck_assert_uint_eq(v.c.storage.stripes.n, 1);
     *(uint64_t *)arg = v.c.storage.bad_fragments;
     asked_again = v.c.patient_until != 0;
+    verified = verify_ok(&v) && v.read == BLOCKS;
     replica_walk_fini(&v.c);
     tool_members_fini(&servers);
     return 0;
@@ -260,13 +261,36 @@ START_TEST(a_lost_listing_is_repeated)
 }
 END_TEST
 
+/* The command reads the versions, waits for the state of the stripes, and only then reads the data through a replica. */
+START_TEST(a_new_epoch_makes_no_replica_unavailable)
+{
+    struct trap *question;
+    static uint64_t count;
+    uint64_t epoch;
+
+    start();
+    epoch = group_now(0)->epoch;
+    question = trap_set((struct trap){.type = MSG_CHUNK_STRIPES});
+    OK(fiber_start(&commands, count_bad_fragments, &count));
+    AWAIT(question->caught > 0);
+    OK(cluster_class(scene.c, &(struct class_req){.op = CLASS_EDIT, .name = wire_str_of("default"), .has_shape = true}));
+    set_admin(1, STORE_DRAIN);
+    AWAIT(group_now(0)->epoch > epoch && cluster_placed(scene.c));
+    run_ms(1000);
+    trap_release(question);
+    AWAIT(!commands.n);
+    ck_assert(verified);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {a_narrow_stripe_is_judged_by_its_own_positions, resuming_deletes_the_stripes_that_no_replica_knows,
                                   an_older_version_does_not_vouch_for_a_stripe, a_snapshot_does_not_vouch_for_a_later_stripe,
                                   overwritten_and_retained_blocks_are_known, a_replica_that_fails_to_answer_vouches_for_nothing,
                                   a_holder_that_has_just_returned_is_not_unavailable, a_lost_listing_is_repeated,
-                                  truncated_blocks_are_no_loss, a_snapshot_is_listed_for_blocks_that_the_file_has_truncated};
+                                  truncated_blocks_are_no_loss, a_snapshot_is_listed_for_blocks_that_the_file_has_truncated,
+                                  a_new_epoch_makes_no_replica_unavailable};
 
     return cases_run("audit", tests, ARRAY_SIZE(tests));
 }
