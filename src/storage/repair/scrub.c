@@ -553,6 +553,7 @@ static int scrub_chunks(struct fiber *f, void *request)
     struct request *q = request;
     struct storage_server *s = q->s;
     struct tally read = {.chunks = q->u.scrub.indexes.n};
+    int failure = 0;
 
     for (uint32_t i = 0; i < read.chunks; i++, fiber_release(f, 0)) {
         struct chunk_key key = key_of(q, i);
@@ -560,10 +561,15 @@ static int scrub_chunks(struct fiber *f, void *request)
         if (!map_is_voter(&s->map->pgs[key.pg], s->id.store))
             continue;
         for (struct reader *r = reader_new(f, s, &key); reader_next(r);) {
+            failure = failure ? failure : r->item.status;
             read.blocks += r->op.payload ? r->op.payload->len / BLOCK_SIZE : 0;
             for (uint32_t b = 0; r->item.status == 0 && b < BLOCKS_PER_CHUNK; b++)
                 read.damaged += r->item.blocks[b].kind == RUN_UNKNOWN;
         }
+    }
+    if (failure < 0) { /* A report would pass the chunk off as intact. */
+        request_reply(q, failure, NULL, NULL, NULL);
+        return 0;
     }
     for (uint32_t i = 0; i < read.chunks; i++) {
         struct chunk_key key = key_of(q, i);
