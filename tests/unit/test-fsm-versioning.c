@@ -10,6 +10,7 @@
 #include "meta/fsm/fsm_recovery.h"
 #include "meta/quota/quota.h"
 #include "meta/snapshot/files_of.h"
+#include "meta/snapshot/history_list.h"
 #include "meta/versions/versions.h"
 #include "namespace/rules.h"
 #include "namespace/version_id.h"
@@ -430,6 +431,70 @@ START_TEST(searches_for_lost_data_find_old_versions)
     ck_assert_uint_eq(named, VERSIONS);
 }
 
+struct history {
+    uint64_t bytes[HISTORY_END], unchanged; /* The sum of the sizes shows that each file was listed once. */
+    uint64_t view;
+};
+
+static struct history history_of(struct history_list_req req)
+{
+    struct history sum = {0};
+    struct history_list_res found;
+
+    for (; req.at.part < HISTORY_END; req.at = found.next) {
+        work_step_begin();
+        OK(fsm_history_list(w.f, &req, &w.a, &found));
+        ck_assert_uint_le(work_units((struct work[]){work_step_end()}), WORK_STEP_MAX);
+        for (const struct history_item *x = found.items.items; x < found.items.items + found.items.n; x++) {
+            sum.bytes[x->part] += S_ISREG(x->attr.mode) ? x->attr.size : 0;
+            sum.unchanged += x->unchanged;
+            sum.view = x->part == HISTORY_SNAPSHOTS ? x->attr.ino : sum.view;
+        }
+    }
+    return sum;
+}
+
+START_TEST(the_history_is_listed_in_pages)
+{
+    enum { FILES = 300, BYTES = FILES * (FILES + 1) / 2 };
+    const uint64_t dir = make(INO_ROOT, "dir", S_IFDIR, 0);
+    struct snapshot_req snapshot = {.ino = dir, .name = wire_str_of("s")};
+    struct history_list_res found;
+    struct history all;
+    char name[16];
+
+    enable();
+    for (unsigned i = 1; i <= FILES; i++) {
+        (void)snprintf(name, sizeof name, "f%u", i);
+        (void)create(dir, name, i);
+        OK(put(i % 2 ? "odd" : "even", i));
+    }
+    snapshot.ctx = world_ctx(&w);
+    OK(world_apply(&w, MSG_SNAPSHOT, &snapshot_req_schema, &snapshot));
+    OK(w_get_x(&w, child(dir, "f1", 2))); /* The size stays the same. */
+    release(child(dir, "f1", 2), 1);
+    for (unsigned i = 1; i <= FILES; i++) {
+        (void)snprintf(name, sizeof name, "f%u", i);
+        OK(w_unlink(&w, dir, name, false));
+    }
+    all = history_of((struct history_list_req){.ino = dir, .at.part = HISTORY_TRASH});
+    ck_assert_uint_eq(all.bytes[HISTORY_TRASH], BYTES);
+    ck_assert_uint_eq(history_of((struct history_list_req){.ino = dir, .name = wire_str_of("f7")}).bytes[HISTORY_TRASH], 7);
+    ck_assert_uint_eq(history_of((struct history_list_req){.ino = all.view}).bytes[HISTORY_ENTRIES], BYTES);
+    ck_assert_uint_eq(history_of((struct history_list_req){.ino = all.view}).unchanged, FILES - 1);
+    ck_assert_uint_eq(history_of((struct history_list_req){.ino = bucket}).bytes[HISTORY_VERSIONS], BYTES);
+    ck_assert_uint_eq(history_of((struct history_list_req){.ino = bucket, .name = wire_str_of("odd")}).bytes[HISTORY_VERSIONS],
+                      FILES * FILES / 4);
+
+    FAILS(fsm_history_list(w.f, &(struct history_list_req){.ino = file_of("odd")}, &w.a, &found), NOTDIR);
+    FAILS(fsm_history_list(w.f, &(struct history_list_req){.ino = dir, .at.part = HISTORY_END + 1}, &w.a, &found), INVAL);
+    snapshot.ctx = world_ctx(&w);
+    snapshot.remove = true;
+    OK(world_apply(&w, MSG_SNAPSHOT, &snapshot_req_schema, &snapshot));
+    FAILS(fsm_history_list(w.f, &(struct history_list_req){.ino = all.view, .at.part = HISTORY_END}, &w.a, &found), NOENT);
+}
+END_TEST
+
 /* Neither the number of versions nor their tombstones make an entry or a common prefix more expensive. */
 START_TEST(cost_does_not_follow_the_history)
 {
@@ -568,6 +633,7 @@ int main(void)
     tcase_add_test(tc, history_counts_toward_the_quota);
     tcase_add_test(tc, listings_select_and_continue);
     tcase_add_test(tc, searches_for_lost_data_find_old_versions);
+    tcase_add_test(tc, the_history_is_listed_in_pages);
     tcase_add_test(tc, cost_does_not_follow_the_history);
     tcase_add_loop_test(tc, random_operations_lose_no_version, 0, seeds ? (int)strtol(seeds, NULL, 10) : 8);
     suite_add_tcase(s, tc);

@@ -14,6 +14,7 @@
 #include "common/wire/clock.h"
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/accept.h"
+#include "common/wire/history_list.h"
 #include "common/wire/stripe_audit.h"
 #include "common/wire/damage.h"
 #include "common/wire/digests.h"
@@ -107,6 +108,7 @@ static const struct {
     {MSG_POLL_SIZES, 'r'},
     {MSG_CLIENT_LIST, 'r'},    {MSG_CLIENT_EVICT, 'o'},   {MSG_EVICT_PROGRESS, 'o'},
     {MSG_CLASS_NOTICES, 's'},
+    {MSG_HISTORY_LIST, 'r'},
 };
 
 static void judge(uint32_t type, const void *msg, char least)
@@ -278,6 +280,7 @@ static const struct {
     {MSG_CLIENT_EVICT, "-"},
     {MSG_EVICT_PROGRESS, "-"},
     {MSG_CLASS_NOTICES, "-"},
+    {MSG_HISTORY_LIST, "-"},
 };
 
 static int ask_as_sharer(uint32_t type, const void *msg)

@@ -11,6 +11,7 @@
 #include "common/base/test_rules.h"
 #include "common/wire/clients.h"
 #include "common/wire/clock.h"
+#include "common/wire/history_list.h"
 #include "common/wire/secrets.h"
 #include "common/wire/stripe_audit.h"
 #include "common/wire/stripes.h"
@@ -281,7 +282,8 @@ static int ask_in_share(const struct key_info *key, uint32_t type, const void *m
     const struct msg_desc *d = msg_find(type);
 
     if (type == MSG_STATUS || type == MSG_STORE_STATUS || type == MSG_SCRUB || type == MSG_CLIENT_LIST || type == MSG_CLOCK ||
-        type == MSG_CHUNK_STRIPES || (type == MSG_STRIPE_READ && !((const struct stripe_read_req *)msg)->session) ||
+        type == MSG_HISTORY_LIST || type == MSG_CHUNK_STRIPES ||
+        (type == MSG_STRIPE_READ && !((const struct stripe_read_req *)msg)->session) ||
         (type == MSG_READ && !((const struct read_req *)msg)->session) || (type == MSG_USAGE && ((const struct usage_req *)msg)->quotas))
         return -TC_E_PERM;
     if (!TC_RULE(SHARE_NAMED))

@@ -20,6 +20,7 @@
 #include "common/wire/digests.h"
 #include "common/wire/disk_kind.h"
 #include "common/wire/events.h"
+#include "common/wire/history_list.h"
 #include "common/wire/migration.h"
 #include "common/wire/lock_notice.h"
 #include "common/wire/notify.h"
@@ -300,6 +301,10 @@ WIRE_DEFINE(files_cursor, FILES_CURSOR)
 WIRE_DEFINE(files_of_req, FILES_OF_REQ)
 WIRE_DEFINE(named_file, NAMED_FILE)
 WIRE_DEFINE(files_of_res, FILES_OF_RES)
+WIRE_DEFINE(history_cursor, HISTORY_CURSOR)
+WIRE_DEFINE(history_list_req, HISTORY_LIST_REQ)
+WIRE_DEFINE(history_item, HISTORY_ITEM)
+WIRE_DEFINE(history_list_res, HISTORY_LIST_RES)
 WIRE_DEFINE(file_sizes_req, FILE_SIZES_REQ)
 WIRE_DEFINE(file_size, FILE_SIZE)
 WIRE_DEFINE(file_sizes_res, FILE_SIZES_RES)
@@ -432,6 +437,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_CLIENT_EVICT, "CLIENT_EVICT", ANY(client_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_EVICT_PROGRESS, "EVICT_PROGRESS", ANY(evict_progress), ANY(evict_progress), NULL, RIGHT_ADMIN},
     {MSG_CLASS_NOTICES, "CLASS_NOTICES", ANY(class_notices_req), ANY(class_notices_res), NULL, RIGHT_SERVERS},
+    {MSG_HISTORY_LIST, "HISTORY_LIST", ANY(history_list_req), ANY(history_list_res), NULL, RIGHT_READ},
     {CMD_GENESIS, "CMD_GENESIS", ANY(genesis), NULL, NULL, RIGHT_SERVERS},
     {CMD_SESSION_EXPIRE, "CMD_SESSION_EXPIRE", ANY(cmd_sessions), NULL, NULL, RIGHT_SERVERS},
     {CMD_REAP, "CMD_REAP", ANY(cmd_reap), NULL, NULL, RIGHT_SERVERS},
@@ -687,6 +693,10 @@ static const struct wire_schema *const schemas[] = {
     ANY(files_of_req),
     ANY(named_file),
     ANY(files_of_res),
+    ANY(history_cursor),
+    ANY(history_list_req),
+    ANY(history_item),
+    ANY(history_list_res),
     ANY(file_sizes_req),
     ANY(file_size),
     ANY(file_sizes_res),

@@ -22,6 +22,7 @@
 #include "meta/nodes/server_abandon.h"
 #include "meta/server/server_backup.h"
 #include "meta/snapshot/files_of.h"
+#include "meta/snapshot/history_list.h"
 #include "meta/clients/server_clients.h"
 #include "meta/backup/server_history.h"
 #include "meta/status/server_notify.h"
@@ -277,6 +278,9 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
     case MSG_VERSION_LIST:
         version_list_request(s, q);
         break;
+    case MSG_HISTORY_LIST:
+        history_list_request(s, q);
+        break;
     case MSG_SNAPSHOT_SURVEY:
         survey_request(s, q);
         break;
@@ -384,7 +388,7 @@ static bool for_storage_nodes(uint16_t type)
         return false;
     return type >= MSG_WRITE && type != MSG_SCRUB && type != MSG_BACKUP && type != MSG_RISK_SCAN && type != MSG_ABANDON_NODES &&
            type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT && type != MSG_FILES_OF && type != MSG_SECRETS && type != MSG_POLL_SIZES &&
-           type != MSG_NOTIFY_SYNC && type != MSG_NOTIFY_TEST && type != MSG_FILE_SIZES &&
+           type != MSG_NOTIFY_SYNC && type != MSG_NOTIFY_TEST && type != MSG_FILE_SIZES && type != MSG_HISTORY_LIST &&
            type != MSG_CLIENT_LIST && type != MSG_CLIENT_EVICT && type != MSG_EVICT_PROGRESS;
 }
 
