@@ -137,22 +137,6 @@ static void cover_listed(const struct damage_search *s, struct data_file *f)
     f->layers[0].size = (uint64_t)f->chunks * DATA_CHUNK_BYTES;
 }
 
-static struct data_file layers_of(const struct attr *a)
-{
-    struct data_file f = data_file_of(a->file ? a->file : a->ino, a->size);
-
-    f.layers[0].below = a->below;
-    for (uint32_t i = 0; i < MIN(a->horizons.n, (uint32_t)HORIZON_MAX); i++)
-        f.layers[0].horizons[f.layers[0].n_horizons++] = a->horizons.items[i];
-    for (uint32_t i = 0; i < MIN(a->bases.n, (uint32_t)BASES_MAX); i++) {
-        f.layers[i].since = a->bases.items[i].epoch;
-        f.layers[i + 1] = data_layer_of(&a->bases.items[i]);
-        f.layers[i + 1].size = MIN(f.layers[i + 1].size, f.layers[i].size);
-        f.n_layers++;
-    }
-    return f;
-}
-
 /* Adds @named to the report if it is affected. Returns false if the report is full. */
 static bool compare_file(struct damage_search *s, const struct named_file *named)
 {
@@ -160,7 +144,7 @@ static bool compare_file(struct damage_search *s, const struct named_file *named
     struct verify *v = &s->d->verify;
     struct replica_walk *c = &v->c;
 
-    c->file = layers_of(&named->attr);
+    c->file = data_file_of_attr(&named->attr);
     if (named->attr.flags & ATTR_HELD || named->attr.data_state == DATA_UNSIZED)
         cover_listed(s, &c->file);
     v->clean[0] = named->attr.data_state == DATA_CLEAN && !(named->attr.flags & ATTR_HELD);
@@ -354,7 +338,7 @@ static bool stripes_are_suspect(const struct meta_status *leader)
 /* Whether the file would show any of the unknown versions. They may have been truncated, or be newer than a snapshot or clone. */
 static bool shows_unknown(struct damage_search *s, const struct attr *attr)
 {
-    struct data_file file = layers_of(attr);
+    struct data_file file = data_file_of_attr(attr);
     bool shows = s->n_unknown == UNKNOWN_VERSIONS_MAX;
 
     if (attr->flags & ATTR_HELD || attr->data_state == DATA_UNSIZED) /* as in cover_listed() */

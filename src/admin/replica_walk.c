@@ -46,6 +46,7 @@ static bool is_nothing(const struct chunk_replicas *k)
 /* Replaces @d if the leader has a later epoch than it for the placement group @pg. Returns whether it did. */
 static bool follow_map(struct storage_query *d, uint64_t pg)
 {
+    const bool mute_later = d->mute_later || !d->mute;
     struct storage_query fresh;
 
     if (!storage_query_open(d->f, &d->members, &fresh) || fresh.map->pg_count != d->map->pg_count ||
@@ -55,20 +56,20 @@ static bool follow_map(struct storage_query *d, uint64_t pg)
     }
     storage_query_fini(d);
     *d = fresh;
-    storage_query_probe(d, true);
+    storage_query_probe(d, mute_later);
     return true;
 }
 
 /* Reads the layer @y of the chunk c->at into @k. Returns false if that has to be repeated with the new cluster map. */
-static bool read_replicas(struct replica_walk *c, const struct data_layer *y, struct chunk_replicas *k)
+static bool read_replicas(struct replica_walk *c, const struct data_layer *y, bool data, struct chunk_replicas *k)
 {
     struct storage_query *d = &c->d;
     uint64_t ids[PG_VOTERS_MAX], index = c->at, pg = map_pg_of(d->map, y->ino, c->at);
     struct read_item item = {.pg = pg, .pg_epoch = d->map->pgs[pg].epoch, .ino = y->ino, .index = c->at, .count = DATA_CHUNK_BLOCKS,
-                             .data = c->data, .below = y->below, .stubs = true};
+                             .data = data, .below = y->below, .stubs = true};
     const struct read_req read = {.barrier = d->map->epoch, .items = {&item, 1}};
     const struct rpc_request req = {.type = MSG_READ, .cluster = d->tag, .body = &read, .stores = ids,
-                                    .timeout_ms = c->data ? READ_TIMEOUT_MS : DATA_TIMEOUT_MS};
+                                    .timeout_ms = data ? READ_TIMEOUT_MS : DATA_TIMEOUT_MS};
     const struct scrub_req report = {.action = SCRUB_REPORT, .ino = y->ino, .indexes = {&index, 1}};
     const char *endpoints[PG_VOTERS_MAX];
     int statuses[PG_VOTERS_MAX];
@@ -122,21 +123,32 @@ static bool read_stripes(struct replica_walk *c, struct chunk_replicas *k)
     return k->fetched_version.status != -TC_E_STALE_EPOCH || !follow_map(&c->d, k->pg);
 }
 
-/* Sends all requests for the layer @y of the chunk c->at. Returns like read_replicas(). */
-static bool read_layer(struct replica_walk *c, const struct data_layer *y, struct chunk_replicas *k)
-{
-    if (!read_replicas(c, y, k))
-        return false;
-    stripe_walk_versions(c, k);
-    stripe_walk_ask(c, k);
-    return !c->data || read_stripes(c, k);
-}
-
 static void replies_fini(struct chunk_replicas *k)
 {
     for (unsigned i = 0; i < k->n; i++)
         status_fini(&k->scrubs[i]);
     rpc_answers_fini(k->answers, k->n);
+}
+
+/* Sends all requests for the layer @y of the chunk c->at. Returns like read_replicas(). */
+static bool read_layer(struct replica_walk *c, const struct data_layer *y, struct chunk_replicas *k)
+{
+    const bool peek = c->seen && (c->peek || !c->data);
+
+    if (!read_replicas(c, y, c->data && !peek, k))
+        return false;
+    stripe_walk_versions(c, k);
+    k->known = peek && seen_has(c->seen, k->stubs->key);
+    if (k->known)
+        return true;
+    if (c->data && peek && !is_nothing(k)) {
+        replies_fini(k);
+        if (!read_replicas(c, y, true, k))
+            return false;
+        stripe_walk_versions(c, k);
+    }
+    stripe_walk_ask(c, k);
+    return !c->data || read_stripes(c, k);
 }
 
 void replica_walk_visit(struct replica_walk *c)
@@ -152,6 +164,8 @@ void replica_walk_visit(struct replica_walk *c)
         for (; !read_layer(c, y, &k); fiber_release(c->d.f, mark))
             replies_fini(&k);
         stripe_walk_add(c, &k);
+        if (c->seen && !is_nothing(&k))
+            (void)seen_add(c->seen, k.stubs->key);
         if (c->file.n_layers == 1 || !is_nothing(&k))
             c->chunk(c, &k);
         replies_fini(&k);

@@ -10,6 +10,7 @@
  */
 #pragma once
 
+#include "admin/seen_set.h"
 #include "admin/storage_query.h"
 #include "common/wire/stripe_audit.h"
 
@@ -30,6 +31,8 @@ struct chunk_stubs {
     bool replicated[DATA_CHUNK_BLOCKS];      /* Some replica has the bytes. */
     uint8_t health[DATA_CHUNK_BLOCKS];       /* enum stripe_health; INTACT for a block that needs no stripe */
     struct chunk_stripes_res found;
+    bool answered; /* A node has sent @found. */
+    uint64_t key;  /* for replica_walk.seen */
 };
 
 /*
@@ -48,6 +51,7 @@ struct chunk_replicas {
     struct replica_version versions[PG_VOTERS_MAX];
     struct scrub_status scrubs[PG_VOTERS_MAX]; /* each node's scrub report, if the walk has `scrubbed` set */
     struct chunk_stubs *stubs;
+    bool known; /* An earlier walk has covered the same block versions, so neither data nor stripes were read. */
     /* If the walk reads data, the replica @reader has also read the chunk through its stubs, unless @fetched is NULL. */
     unsigned reader;
     struct rpc_answer *fetched;
@@ -78,18 +82,21 @@ STATUS_DECLARE(stripe_view, STRIPE_VIEW)
 #define FILE_STORAGE(F) \
     F(OPTIONAL, text, class) F(ALWAYS, u64, striped_bytes) F(ALWAYS, u64, replicated_bytes) F(ALWAYS, u64, stored_bytes) \
     F(OPTIONAL, u64, saved_bytes) F(OPTIONAL, text, waiting) F(ALWAYS, u64, unreadable_bytes) F(ALWAYS, u64, bad_fragments) \
-    F(ALWAYS, list, stripes, stripe_view)
+    F(OPTIONAL, u64, unchecked_chunks) /* whose fragments no node has had read */ F(ALWAYS, list, stripes, stripe_view)
 STATUS_DECLARE(file_storage, FILE_STORAGE, uint64_t class_id, own_bytes, mtime;)
 
 struct replica_walk {
     /* The caller sets these before it starts the walk. */
     struct data_file file;
     bool data;     /* read the data as well as the block versions */
+    bool confirm;  /* have the holders read their fragments, which @data implies */
     bool scrubbed; /* also ask when each replica was last scrubbed */
     uint32_t max;  /* the number of chunks to visit; 0 means all */
     void (*chunk)(struct replica_walk *c, const struct chunk_replicas *k);
     void (*chunk_end)(struct replica_walk *c); /* after the last layer of the chunk `at`; it may be NULL */
     void *arg;
+    struct seen_set *seen; /* optional: the chunks that the walks of other files have covered, to which this one adds its own */
+    bool peek;             /* The file probably shares chunks with those, so it pays to read the versions before the data. */
     /* The state of the walk. */
     uint32_t at, n;         /* the index of the next chunk, and the number of chunks visited */
     struct storage_query d; /* The walk replaces it if the cluster map is outdated. */
@@ -118,7 +125,7 @@ json_t *stripe_walk_json(const struct replica_walk *c, json_t *doc);
 
 static inline bool stripes_intact(const struct file_storage *s)
 {
-    return !s->unreadable_bytes && !s->bad_fragments;
+    return !s->unreadable_bytes && !s->bad_fragments && !s->unchecked_chunks;
 }
 
 /* Describes the replica on @store. Its `state` is "ok" or the name of the error. */

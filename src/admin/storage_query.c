@@ -23,6 +23,22 @@ struct data_layer data_layer_of(const struct base *b)
     return layer;
 }
 
+struct data_file data_file_of_attr(const struct attr *a)
+{
+    struct data_file f = data_file_of(a->file ? a->file : a->ino, a->size);
+
+    f.layers[0].below = a->below;
+    for (uint32_t i = 0; i < MIN(a->horizons.n, (uint32_t)HORIZON_MAX); i++)
+        f.layers[0].horizons[f.layers[0].n_horizons++] = a->horizons.items[i];
+    for (uint32_t i = 0; i < MIN(a->bases.n, (uint32_t)BASES_MAX); i++) {
+        f.layers[i].since = a->bases.items[i].epoch;
+        f.layers[i + 1] = data_layer_of(&a->bases.items[i]);
+        f.layers[i + 1].size = MIN(f.layers[i + 1].size, f.layers[i].size);
+        f.n_layers++;
+    }
+    return f;
+}
+
 bool data_layer_shows(const struct data_layer *layer, uint64_t start, uint64_t epoch)
 {
     for (uint32_t h = 0; h < layer->n_horizons; h++) {

@@ -48,6 +48,7 @@ struct data_file {
 };
 /* Describes a file that has only one layer. */
 struct data_file data_file_of(uint64_t ino, uint64_t size);
+struct data_file data_file_of_attr(const struct attr *a);
 struct data_layer data_layer_of(const struct base *b);
 /* Whether a block at the byte @start with a version of @epoch is part of the layer, and not masked by a truncate. */
 bool data_layer_shows(const struct data_layer *layer, uint64_t start, uint64_t epoch);

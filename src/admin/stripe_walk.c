@@ -125,14 +125,14 @@ void stripe_walk_ask(struct replica_walk *c, const struct chunk_replicas *k)
 {
     const struct stripe_view_list *all = &c->storage.stripes;
     uint64_t verified[RECENT_STRIPES];
-    struct chunk_stripes_req req = {.ino = k->layer->ino, .index = k->index, .verify = c->data, .verified.items = verified,
-                                    .versions = {(uint64_t *)k->stubs->versions, 2 * DATA_CHUNK_BLOCKS}};
+    struct chunk_stripes_req req = {.ino = k->layer->ino, .index = k->index, .verify = c->data || c->confirm,
+                                    .verified.items = verified, .versions = {(uint64_t *)k->stubs->versions, 2 * DATA_CHUNK_BLOCKS}};
     struct chunk_stripes_res res = {0};
     bool answered;
 
     if (!k->stubs->n)
         return;
-    for (; c->data && req.verified.n < MIN(all->n, (size_t)RECENT_STRIPES); req.verified.n++)
+    for (; req.verify && req.verified.n < MIN(all->n, (size_t)RECENT_STRIPES); req.verified.n++)
         verified[req.verified.n] = all->items[all->n - 1 - req.verified.n].id;
     answered = ask_for_stripes(c, k, &req, &res);
     for (uint32_t b = 0; b < DATA_CHUNK_BLOCKS; b++) {
@@ -141,6 +141,7 @@ void stripe_walk_ask(struct replica_walk *c, const struct chunk_replicas *k)
         k->stubs->health[b] = answered ? res.health.p[b] : STRIPE_IS_UNAVAILABLE;
         k->stubs->unreadable += k->stubs->health[b] < STRIPE_IS_DEGRADED;
     }
+    k->stubs->answered = answered;
     if (answered)
         k->stubs->found = res;
 }
@@ -166,6 +167,16 @@ static const char *why_replicated(struct replica_walk *c, const struct status_cl
     return "it is waiting for its turn, or is too scattered for a stripe";
 }
 
+/* This is the same for two files if they show the same block versions in this layer, and the replicas are in the same state. */
+static uint64_t content_key(const struct replica_walk *c, const struct chunk_replicas *k)
+{
+    uint64_t key = seen_hash(SEEN_KEY(0, k->layer->ino, k->index), k->stubs->versions, sizeof k->stubs->versions);
+
+    for (const struct replica_version *v = k->versions; v < k->versions + k->n; v++)
+        key = SEEN_KEY(key, (uint64_t)v->status, v->unknown);
+    return seen_hash(key, c->hidden, sizeof c->hidden);
+}
+
 void stripe_walk_versions(const struct replica_walk *c, struct chunk_replicas *k)
 {
     struct chunk_stubs *stubs = k->stubs = fiber_alloc(c->d.f, sizeof(*stubs), NULL);
@@ -175,6 +186,8 @@ void stripe_walk_versions(const struct replica_walk *c, struct chunk_replicas *k
         if (v->status == 0)
             take_versions(v, k, stubs);
     }
+    if (c->seen)
+        stubs->key = content_key(c, k);
     for (uint32_t b = 0; b < DATA_CHUNK_BLOCKS; b++) {
         stubs->shown[b] = stubs->versions[b][0] && !c->hidden[b];
         stubs->stub[b] = stubs->stub[b] && stubs->shown[b];
@@ -204,6 +217,7 @@ void stripe_walk_add(struct replica_walk *c, const struct chunk_replicas *k)
     }
     sum->striped_bytes += (uint64_t)stubs->n * BLOCK_SIZE;
     sum->unreadable_bytes += (uint64_t)stubs->unreadable * BLOCK_SIZE;
+    sum->unchecked_chunks += (c->data || c->confirm) && stubs->n && !stubs->answered && !k->known;
     STATUS_FOREACH(st, stubs->found.stripes)
         add_stripe(c, k, st);
     if (!sum->present && storage_query_leader(&c->d)->layouts.n && ask(c, k, &(struct chunk_stripes_req){.ino = c->file.ino}, &res) == 0)

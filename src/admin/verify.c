@@ -165,8 +165,17 @@ static void compare_block(struct verify *v, uint32_t index, uint32_t b, const st
 static void on_chunk(struct replica_walk *copies, const struct chunk_replicas *k)
 {
     struct verify *v = container_of(copies, struct verify, c);
-    struct copy *c = tc_calloc(k->n + 1, sizeof *c);
+    struct copy *c;
 
+    if (v->chunk != k->index)
+        memset(v->covered, 0, sizeof v->covered);
+    v->chunk = k->index;
+    if (k->known) {
+        for (uint32_t b = 0; b < DATA_CHUNK_BLOCKS; b++)
+            v->covered[b] = v->covered[b] || k->stubs->shown[b];
+        return;
+    }
+    c = tc_calloc(k->n + 1, sizeof *c);
     for (unsigned i = 0; i < k->n; i++) {
         const bool fetched = k->fetched && i == k->reader;
         const struct replica_version *got = fetched ? &k->fetched_version : &k->versions[i];
@@ -179,9 +188,6 @@ static void on_chunk(struct replica_walk *copies, const struct chunk_replicas *k
         v->unanswered++;
         problem(v, k->index, 0, k->stores[i]->node, tc_error_name(c[i].status));
     }
-    if (v->chunk != k->index)
-        memset(v->covered, 0, sizeof v->covered);
-    v->chunk = k->index;
     for (uint32_t b = 0; b < DATA_CHUNK_BLOCKS; b++) {
         uint64_t start = (uint64_t)k->index * DATA_CHUNK_BYTES + (uint64_t)b * BLOCK_SIZE;
 
