@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The commands that inspect the replicas of one file on a mount. Its inode number is Tercet's own, so stat(2) is enough to find its chunks.
+ * The commands that inspect the replicas of files on a mount. Inode numbers are Tercet's own, so stat(2) is enough to find their chunks.
  *
  *   tercet locate    each chunk's placement group, and the blocks and newest version of each replica (admin/locate.c)
  *   tercet explain   also when each replica was last scrubbed, and what would happen if a node failed now (admin/explain.c)
- *   tercet verify    reads every replica of every block, and compares them (admin/verify.c)
+ *   tercet verify    reads every replica of every block, and compares them (admin/verify.c), for all that a path has (path_walk.h)
  */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "admin/report.h"
-#include "cli/cluster/data.h"
+#include "cli/cluster/path_walk.h"
+#include "cli/progress.h"
 
 /* @c takes over d->query. */
 static void walk(struct context *d, struct replica_walk *c)
@@ -203,11 +204,24 @@ static const char *describe(const char *what)
     return no_answer(what, "");
 }
 
-static void print_verify(const struct verify *v, const char *path)
+static const char *verdict_of(const struct verify *v)
 {
     const struct file_storage *s = &v->c.storage;
-    const bool ok = verify_ok(v);
-    const char *verdict = ok ? "all replicas match" : "SOME REPLICAS ARE UNAVAILABLE; the others match";
+
+    if (s->unreadable_bytes)
+        return "SOME STRIPES CANNOT BE READ";
+    if (!verify_same(v))
+        return "REPLICAS DIFFER";
+    if (!stripes_intact(s))
+        return "SOME FRAGMENTS ARE CORRUPT OR UNAVAILABLE";
+    if (!verify_ok(v))
+        return "SOME REPLICAS ARE UNAVAILABLE; the others match";
+    return s->stripes.n ? "all replicas match, and all fragments are intact" : "all replicas match";
+}
+
+static void print_verify(const struct verify *v, const char *name)
+{
+    const struct file_storage *s = &v->c.storage;
 
     for (size_t i = 0; i < MIN(v->problems.n, (size_t)20); i++) {
         const struct verify_problem *p = &v->problems.items[i];
@@ -217,48 +231,123 @@ static void print_verify(const struct verify *v, const char *path)
     if (v->problems.n > 20)
         printf("  ... and more; use --json to list them\n");
     print_storage(&v->c.storage, false);
-    print_mute(&v->c.d);
-    if (s->unreadable_bytes)
-        verdict = "SOME STRIPES CANNOT BE READ";
-    else if (!verify_same(v))
-        verdict = "REPLICAS DIFFER";
-    else if (s->bad_fragments)
-        verdict = "SOME FRAGMENTS ARE CORRUPT OR UNAVAILABLE";
-    printf("%s: %s%s\n", cli_quote(path), verdict, ok && s->stripes.n ? ", and all fragments are intact" : "");
+    printf("%s: %s\n", name, verdict_of(v));
     printf("  checked %" PRIu64 " block%s in %" PRIu32 " chunk%s (%" PRIu64 " block replica%s)\n", v->blocks, plural(v->blocks),
            v->c.file.chunks, plural(v->c.file.chunks), v->read, plural(v->read));
     if (s->stripes.n)
         printf("  checked %zu stripe%s, with %" PRIu64 " bad fragment%s\n", s->stripes.n, plural(s->stripes.n), s->bad_fragments,
                plural(s->bad_fragments));
-    if (!ok)
+    if (!verify_ok(v))
         printf("  block replicas: %" PRIu64 " corrupt, %" PRIu64 " outdated, %" PRIu64 " conflicting\n"
                "  unavailable chunk replicas: %" PRIu64 "\n  blocks without a good replica: %" PRIu64 "\n",
                v->damaged, v->behind, v->clash, v->unanswered, v->lost);
 }
 
-static int verify(struct context *c, const struct data_file *f)
-{
-    struct verify v;
-    int status;
+static bool no_history;
 
-    verify_init(&v, f);
-    walk(c, &v.c);
-    if (c->json)
-        json_print(verify_json(&v, c->cli->args[0]));
+struct path_verify {
+    struct path_walk walk;
+    json_t *named;     /* the result for the argument, if that is a file */
+    json_t *bad_files; /* the results for the first of the others that have a problem */
+    bool named_is_bad;
+    uint64_t n_bad, chunks, blocks_read, stripes;
+};
+
+static void report_file(struct path_verify *p, const struct found_file *file, const struct verify *v)
+{
+    const bool was_named = !p->walk.is_dir && file->place == PLACE_LIVE;
+    char *name;
+
+    p->named_is_bad = p->named_is_bad || (was_named && !verify_ok(v));
+    if (!was_named && verify_ok(v))
+        return;
+    if (p->walk.c->json) {
+        if (was_named)
+            p->named = verify_json(v, file->path);
+        else if (json_array_size(p->bad_files) < PATH_WALK_LISTED_MAX)
+            json_array_append_new(p->bad_files, found_file_json(file, verify_json(v, file->path)));
+        return;
+    }
+    progress_end();
+    name = found_file_text(file);
+    if (was_named)
+        print_verify(v, name);
     else
-        print_verify(&v, c->cli->args[0]);
-    status = verify_ok(&v) ? CLI_OK : CLI_FAILED;
+        printf("%s: %s\n", name, verdict_of(v));
+    free(name);
+}
+
+static bool verify_file(struct path_walk *w, const struct found_file *file)
+{
+    struct path_verify *p = container_of(w, struct path_verify, walk);
+    struct verify v;
+    bool exists;
+
+    verify_init(&v, &file->data);
+    path_walk_lend(w, &v.c);
+    while (replica_walk_next(&v.c)) {
+        p->chunks++;
+        progress_show("verifying: %" PRIu64 " chunk%s", p->chunks, plural(p->chunks));
+    }
+    path_walk_take_back(w, &v.c);
+    exists = verify_ok(&v) || !path_walk_vanished(w, file);
+    if (exists) {
+        report_file(p, file, &v);
+        p->n_bad += !verify_ok(&v);
+        p->blocks_read += v.read;
+        p->stripes += v.c.storage.stripes.n;
+    }
     replica_walk_fini(&v.c);
+    return exists;
+}
+
+/* The released keys describe the live file, except that `alike` agrees with the exit status. */
+static void print_total(struct path_verify *p, const char *path, bool ok)
+{
+    const uint64_t files = p->walk.files[PLACE_LIVE];
+
+    if (p->walk.c->json) {
+        json_t *doc = p->named ? p->named : json_pack("{s:o, s:I}", "file", json_name(path), "copies_read", (json_int_t)p->blocks_read);
+
+        json_object_set_new(doc, "alike", json_boolean(ok));
+        json_object_set_new(doc, "bad_files_count", json_integer((json_int_t)(p->n_bad - p->named_is_bad)));
+        json_object_set(doc, "bad_files", p->bad_files);
+        json_print(path_walk_json(&p->walk, doc));
+        return;
+    }
+    print_mute(&p->walk.c->query);
+    if (p->walk.is_dir)
+        printf("Verified %" PRIu64 " file%s (%" PRIu64 " block replica%s and %" PRIu64 " stripe%s)\n", files, plural(files), p->blocks_read,
+               plural(p->blocks_read), p->stripes, plural(p->stripes));
+    path_walk_print(&p->walk);
+    if (p->n_bad > p->named_is_bad)
+        printf("PROBLEMS in %" PRIu64 " file%s; --json has the details. Data that files share is listed once.\n", p->n_bad,
+               plural(p->n_bad));
+    else if (p->walk.is_dir && ok)
+        printf("All replicas match, and all fragments are intact\n");
+}
+
+static int verify(struct context *c)
+{
+    struct path_verify p = {.walk = {.c = c, .no_history = no_history, .check = verify_file}, .bad_files = json_array()};
+    int status = path_walk_run(&p.walk, c->cli->args[0]);
+
+    if (status == 0) {
+        status = p.n_bad || p.walk.failed ? CLI_FAILED : CLI_OK;
+        print_total(&p, c->cli->args[0], status == CLI_OK);
+    }
+    path_walk_fini(&p.walk);
+    json_decref(p.bad_files);
     return status;
 }
 
 /* ---- the command line ---- */
 
-enum { LOCATE, EXPLAIN, VERIFY };
+enum { LOCATE, EXPLAIN };
 
 static int run(struct context *c)
 {
-    static int (*const inspect[])(struct context *, const struct data_file *) = {[LOCATE] = locate, [EXPLAIN] = explain, [VERIFY] = verify};
+    static int (*const inspect[])(struct context *, const struct data_file *) = {[LOCATE] = locate, [EXPLAIN] = explain};
     struct data_file f;
     int status;
 
@@ -303,12 +392,17 @@ const struct family explain_command = {
     .commands = subcommands,
 };
 
+static const struct cli_option verify_options[] = {OPTION_NO_HISTORY(&no_history), {0}};
+
 const struct family verify_command = {
     .name = "verify",
-    .brief = "read all replicas of a file and compare their contents",
-    .summary = "Read all replicas of a file and compare their versions, checksums and contents. Replicas can differ briefly\n"
-               "while the file is being written. The exit status is 1 if any replica differs, is corrupt or is unavailable.",
-    .notes = "Striped data is read once, and each of its fragments is checked on its node. A bad fragment counts as a bad replica.",
+    .brief = "read all replicas of a file or tree and compare their contents",
+    .summary = "Read all replicas of a file, or of all files below a directory, and compare their versions, checksums and\n"
+               "contents. Replicas can differ briefly while a file is being written. The exit status is 1 if any replica\n"
+               "differs, is corrupt or is unavailable, or if part of the PATH cannot be checked.",
+    .notes = "A PATH includes what its snapshots, the trash and noncurrent versions keep of it. Shared and striped data is read\n"
+             "once, and each fragment is checked on its node. A bad fragment counts as a bad replica.",
     .examples = "tercet verify /mnt/tercet/vm/disk.img",
-    .commands = ONE_ROW(.args = "FILE", .options = "servers", .needs = NEEDS_MOUNT, .run = run, .op = VERIFY),
+    .options = verify_options,
+    .commands = ONE_ROW(.args = "PATH", .options = "no-history servers", .needs = NEEDS_MOUNT, .run = verify),
 };

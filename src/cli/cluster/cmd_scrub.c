@@ -4,32 +4,25 @@
  * checked. The stores repair by themselves what they find; the command waits and shows how far they are. With everything,
  * the members of the metadata group read their own files, too.
  */
-#include <ftw.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "admin/scrub.h"
-#include "cli/cluster/data.h"
-#include "cli/mount/mount_path.h"
+#include "cli/cluster/path_walk.h"
+#include "cli/cluster/scrub_path.h"
 #include "cli/progress.h"
 
-#define AT_ONCE 16       /* chunks of one request */
-#define REPAIR_TRIES 60  /* quarters of a second that a repair is waited for */
 #define SILENT_MAX 4     /* times that a store which does not answer is asked again */
-#define CHUNKS_TIMEOUT_MS 60000
 
 struct scrub {
     struct context *d;
     struct scrub_servers s;
     uint64_t rate;
-    /* of a path */
-    uint64_t files, chunks, blocks, found, left, failed;
 };
 
-static bool no_wait, stop;
+static bool no_wait, no_history, stop;
 static const char *rate;
-static struct scrub *walking; /* nftw() hands nothing on */
 
 /* ---- stores ---- */
 
@@ -115,103 +108,6 @@ static int scrub_stores(struct scrub *c)
     return print_all(c);
 }
 
-/* ---- what lies below a path ---- */
-
-/* Ask all stores for some chunks; returns how many blocks are unknown anywhere, and fills in what was read. */
-static uint64_t scrub_chunks(struct scrub *c, uint64_t ino, uint64_t *indexes, uint32_t n, bool first)
-{
-    struct scrub_req req = {.action = SCRUB_CHUNKS, .ino = ino, .indexes = {indexes, n}};
-    struct scrub_servers *s = &c->s;
-    uint64_t unknown = 0;
-
-    storage_query_scrub(s->d, s->endpoints, s->stores, s->n, &req, CHUNKS_TIMEOUT_MS, s->reports, s->statuses);
-    for (unsigned i = 0; i < s->n; i++) {
-        unknown += s->reports[i].unknown;
-        if (first) {
-            c->blocks += s->reports[i].read_blocks;
-            c->found += s->reports[i].read_damaged;
-            c->failed += s->statuses[i] < 0;
-        }
-    }
-    scrub_servers_fini(s);
-    return unknown;
-}
-
-static void scrub_layer(struct scrub *c, const char *path, const struct data_layer *layer)
-{
-    struct data_file f = data_file_of(layer->ino, layer->size);
-    uint64_t indexes[AT_ONCE], unknown;
-
-    for (uint32_t at = 0; (at = storage_query_seek(c->s.d, &f, at)) < f.chunks; at = MIN(at, UINT32_MAX - AT_ONCE) + AT_ONCE) {
-        uint32_t n = MIN(f.chunks - at, (uint32_t)AT_ONCE);
-
-        for (uint32_t i = 0; i < n; i++)
-            indexes[i] = at + i;
-        unknown = scrub_chunks(c, f.ino, indexes, n, true);
-        for (int i = 0; i < REPAIR_TRIES && unknown && !no_wait; i++) {
-            usleep(250000);
-            unknown = scrub_chunks(c, f.ino, indexes, n, false);
-        }
-        if (unknown && !c->d->json) {
-            progress_end();
-            printf("%s: chunks %" PRIu32 " to %" PRIu32 ": %" PRIu64 " corrupt block%s not repaired\n", cli_quote(path), at, at + n - 1,
-                   unknown, plural(unknown));
-        }
-        c->left += unknown;
-        c->chunks += n;
-        if (c->rate)
-            (void)fiber_sleep_ms(c->d->f, MIN((uint64_t)n * CHUNK_SIZE, layer->size) * 1000 / c->rate);
-        progress_show("scrubbing: %" PRIu64 " file%s, %" PRIu64 " chunk%s", c->files, plural(c->files), c->chunks, plural(c->chunks));
-    }
-}
-
-static int scrub_file(struct scrub *c, const char *path)
-{
-    struct data_file f;
-    int status;
-
-    if (access(path, F_OK) < 0 && errno == ENOENT)
-        return 0; /* removed meanwhile */
-    status = tool_file_open(c->d, path, &f);
-    if (status != 0)
-        return access(path, F_OK) < 0 && errno == ENOENT ? 0 : status;
-    c->files++;
-    for (unsigned k = 0; k < f.n_layers; k++)
-        scrub_layer(c, path, &f.layers[k]);
-    return 0;
-}
-
-static int visit(const char *path, const struct stat *st, int flag, struct FTW *ftw TC_UNUSED)
-{
-    return flag == FTW_F && S_ISREG(st->st_mode) ? scrub_file(walking, path) : 0;
-}
-
-static int scrub_path(struct scrub *c, const char *path)
-{
-    int status;
-
-    if (!tool_on_mount(path))
-        return mount_not_tercet(c->d->cli, path);
-    walking = c;
-    status = nftw(path, visit, 16, FTW_PHYS | FTW_MOUNT);
-    if (status < 0)
-        return cli_fail_on(c->d->cli, path, errno);
-    progress_end();
-    if (status > 0)
-        return status;
-    if (c->d->json)
-        json_print_line(json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "files", (json_int_t)c->files, "chunks", (json_int_t)c->chunks,
-                                  "blocks_read", (json_int_t)c->blocks, "found", (json_int_t)c->found, "repaired",
-                                  (json_int_t)(c->found - MIN(c->left, c->found)), "left", (json_int_t)c->left, "unanswered",
-                                  (json_int_t)c->failed));
-    else
-        printf("Scrubbed %" PRIu64 " file%s (%" PRIu64 " block replica%s on %u storage node%s): %" PRIu64 " corrupt, %" PRIu64
-               " repaired, %" PRIu64 " not repaired%s\n",
-               c->files, plural(c->files), c->blocks, plural(c->blocks), c->s.n, plural(c->s.n), c->found,
-               c->found - MIN(c->left, c->found), c->left, c->failed ? "; some storage nodes did not respond" : "");
-    return c->left || c->failed ? 1 : 0;
-}
-
 /* A file takes precedence over a daemon with the same name. */
 static bool is_path(const char *word)
 {
@@ -234,21 +130,26 @@ static int run(struct context *context)
         cli->cluster_path = cli->args[0];
     else if (cli->n_args && daemon_name_read(cli, cli->args[0], DAEMON_STORAGE, &node) != 0)
         return CLI_USAGE;
+    if (no_history && !cli->cluster_path)
+        return cli_usage_error(cli, "--no-history needs a PATH");
+    if (cli->cluster_path && !stop)
+        return scrub_path(context, cli->cluster_path, (struct scrub_path_options){c.rate, no_wait, no_history});
     status = context_connect(context, NEEDS_MAP);
     if (status != 0)
         return status;
     storage_query_probe(&context->query, false);
-    scrub_servers_init(&c.s, &context->query, node.id, !node.id && (stop || !cli->cluster_path));
+    scrub_servers_init(&c.s, &context->query, node.id, !node.id);
     if (!c.s.n_stores)
         status = cli_fail(cli, FAIL_NOT_FOUND, "no such storage node; see tercet node list");
     else
-        status = cli->cluster_path && !stop ? scrub_path(&c, cli->cluster_path) : scrub_stores(&c);
+        status = scrub_stores(&c);
     scrub_servers_fini(&c.s);
     return status;
 }
 
 static const struct cli_option options[] = {
     {.name = "no-wait", .text = "return without waiting for the scrub or, with a PATH, for repairs", .flag = &no_wait},
+    OPTION_NO_HISTORY(&no_history),
     {.name = "stop", .text = "stop a running scrub; a PATH then only selects the cluster", .flag = &stop},
     {.name = "rate", .value = "RATE", .text = "MiB/s per storage node for this scrub, or a size such as 1G", .string = &rate,
      .by_default = "as configured"},
@@ -256,7 +157,7 @@ static const struct cli_option options[] = {
 };
 
 static const struct subcommand subcommands[] = {
-    {"", "[PATH|NODE]", .options = "no-wait rate servers", .needs = NEEDS_MOUNT, .changes = true, .run = run},
+    {"", "[PATH|NODE]", .options = "no-wait no-history rate servers", .needs = NEEDS_MOUNT, .changes = true, .run = run},
     {"--stop", "[PATH|NODE]", .options = "servers", .tolerates = "no-wait rate", .needs = NEEDS_MOUNT, .changes = true, .run = run},
     {0},
 };
@@ -264,9 +165,10 @@ static const struct subcommand subcommands[] = {
 const struct family scrub_command = {
     .name = "scrub",
     .brief = "check stored data against its checksums and repair corruption",
-    .summary = "Read stored data from disk and check it against its checksums. Storage nodes repair corrupt blocks from other\n"
-               "replicas. Without an argument, all storage nodes and metadata servers are scrubbed.\n"
-               "The exit status is 1 if corruption remains or a storage node does not respond.",
+    .summary = "Read stored data from disk and check it against its checksums. Storage nodes repair corrupt blocks and fragments\n"
+               "from the others. Without an argument, all storage nodes and metadata servers are scrubbed.\n"
+               "The exit status is 1 if corruption remains, a storage node does not respond, or part of a PATH cannot be checked.",
+    .notes = "A PATH includes what its snapshots, the trash and noncurrent versions keep of it. Shared data is read once.",
     .examples = "tercet scrub                            # the whole cluster\n"
                 "tercet scrub --rate=200 node 2          # one storage node, at 200 MiB/s\n"
                 "tercet scrub /mnt/tercet/projects       # one directory tree",

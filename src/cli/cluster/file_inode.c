@@ -13,6 +13,7 @@
 
 #include <fcntl.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -35,6 +36,7 @@ bool tool_on_mount(const char *path)
 struct look {
     pthread_mutex_t lock;
     char *path;
+    int dir, flags;
     int err;
     struct stat st;
     bool on_mount;
@@ -68,14 +70,14 @@ static struct data_layer layer_of(struct tercet_chain_layer *y)
 static void *look_run(void *arg)
 {
     struct look *l = arg;
-    int fd = open(l->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    int fd = openat(l->dir, l->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | l->flags);
     bool known = fd >= 0 && fstat(fd, &l->st) == 0;
     int err = known ? 0 : errno;
     bool on_mount = known && mount_has_fd(fd), ours = on_mount && S_ISREG(l->st.st_mode);
     struct tercet_cluster cluster = {0};
     struct tercet_chain layers;
 
-    if (ours)
+    if (on_mount && (ours || S_ISDIR(l->st.st_mode)))
         (void)ioctl(fd, TERCET_IOC_CLUSTER, &cluster);
     pthread_mutex_lock(&l->lock);
     l->known = known;
@@ -86,6 +88,8 @@ static void *look_run(void *arg)
         pthread_mutex_lock(&l->lock);
         l->layers = layers;
         pthread_mutex_unlock(&l->lock);
+    } else if (ours && errno != ENOTTY && errno != ENOSYS && errno != EINVAL) { /* The blocks of a clone would go unnoticed. */
+        err = errno;
     }
     if (ours && fsync(fd) < 0)
         err = errno;
@@ -96,39 +100,66 @@ static void *look_run(void *arg)
     return NULL;
 }
 
-int tool_file_open(const struct context *d, const char *path, struct data_file *f)
+void mount_file_look(int dir, const char *name, int flags, struct mount_file *ret)
 {
-    const struct cli *cli = d->cli;
     struct look *l = tc_calloc(1, sizeof *l);
-    bool ok = false, over;
+    bool over;
 
     pthread_mutex_init(&l->lock, NULL);
-    l->path = tc_strdup(path);
+    l->path = tc_strdup(name);
+    l->dir = dir < 0 ? dir : fcntl(dir, F_DUPFD_CLOEXEC, 0);
+    l->flags = flags;
     over = mount_call_within(look_run, l, MOUNT_WAIT_S); /* After a timeout, @l must not be freed. */
     pthread_mutex_lock(&l->lock);
-    if (over && l->err)
-        (void)cli_fail_on(cli, path, l->err);
-    else if (!l->known)
-        (void)cli_fail(cli, FAIL_UNREACHABLE, "%s: the mount has not responded for %d s; see tercet status", cli_quote(path), MOUNT_WAIT_S);
-    else if (!l->on_mount)
-        (void)mount_not_tercet(cli, path);
-    else if (!S_ISREG(l->st.st_mode))
-        (void)cli_failed(cli, "%s is not a regular file", cli_quote(path));
-    else
-        ok = !mount_of_other_cluster(cli, path, l->cluster.id, storage_query_leader(&d->query)->cluster);
-    if (ok && !over)
-        cli_note(cli, "%s: the latest writes could not be flushed within %d s and are not included below", cli_quote(path),
-                 MOUNT_WAIT_S);
-    if (ok)
-        *f = data_file_of(l->st.st_ino, (uint64_t)l->st.st_size);
-    for (unsigned k = 0; ok && k < MIN(l->layers.n, ARRAY_SIZE(f->layers)); k++) {
-        f->layers[k] = layer_of(&l->layers.layer[k]);
-        f->n_layers = k + 1;
+    *ret = (struct mount_file){.error = l->err, .known = l->known, .timed_out = !over};
+    if (l->known) {
+        ret->on_mount = l->on_mount;
+        ret->is_regular = S_ISREG(l->st.st_mode);
+        ret->is_dir = S_ISDIR(l->st.st_mode);
+        ret->data = data_file_of(l->st.st_ino, (uint64_t)l->st.st_size);
+        (void)snprintf(ret->cluster, sizeof ret->cluster, "%s", l->cluster.id);
+    }
+    for (unsigned k = 0; k < MIN(l->layers.n, ARRAY_SIZE(ret->data.layers)); k++) {
+        ret->data.layers[k] = layer_of(&l->layers.layer[k]);
+        ret->data.n_layers = k + 1;
     }
     pthread_mutex_unlock(&l->lock);
-    if (over) {
-        free(l->path);
-        free(l);
-    }
-    return ok ? 0 : CLI_FAILED;
+    if (!over)
+        return;
+    if (dir >= 0)
+        close_fd(&l->dir);
+    free(l->path);
+    free(l);
+}
+
+int tool_path_open(const struct context *d, const char *path, bool or_dir, struct mount_file *ret)
+{
+    const struct cli *cli = d->cli;
+
+    mount_file_look(AT_FDCWD, path, 0, ret);
+    if (ret->error)
+        (void)cli_fail_on(cli, path, ret->error);
+    else if (!ret->known)
+        (void)cli_fail(cli, FAIL_UNREACHABLE, "%s: the mount has not responded for %d s; see tercet status", cli_quote(path), MOUNT_WAIT_S);
+    else if (!ret->on_mount)
+        (void)mount_not_tercet(cli, path);
+    else if (!ret->is_regular && !(or_dir && ret->is_dir))
+        (void)cli_failed(cli, "%s is not a regular file%s", cli_quote(path), or_dir ? " or a directory" : "");
+    else if (!mount_of_other_cluster(cli, path, ret->cluster, storage_query_leader(&d->query)->cluster))
+        return 0;
+    return CLI_FAILED;
+}
+
+int tool_file_open(const struct context *d, const char *path, struct data_file *f)
+{
+    struct mount_file m;
+    const int status = tool_path_open(d, path, false, &m);
+
+    if (status != 0)
+        return status;
+    if (m.timed_out)
+        cli_note(d->cli, "%s: the latest writes could not be flushed within %d s and are not included below", cli_quote(path),
+                 MOUNT_WAIT_S);
+    *f = m.data;
+    return 0;
 }

@@ -8,6 +8,11 @@
 
 #define OPEN_LEVELS 16u /* Deeper directories are closed while the walk is below them. */
 
+bool is_same_mount(const struct statx *a, const struct statx *b)
+{
+    return a->stx_mnt_id == b->stx_mnt_id && a->stx_dev_major == b->stx_dev_major && a->stx_dev_minor == b->stx_dev_minor;
+}
+
 int walk_open(int dir, const char *name, struct stat *ret)
 {
     int fd = openat(dir, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC), r;
@@ -16,7 +21,7 @@ int walk_open(int dir, const char *name, struct stat *ret)
     if (fd < 0 || statx(dir, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MNT_ID, &here) < 0 ||
         statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MNT_ID, &there) < 0)
         r = -errno;
-    else if (here.stx_mnt_id != there.stx_mnt_id || here.stx_dev_major != there.stx_dev_major || here.stx_dev_minor != there.stx_dev_minor)
+    else if (!is_same_mount(&here, &there))
         r = -EXDEV;
     else if (fstat(fd, ret) == 0)
         return fd;

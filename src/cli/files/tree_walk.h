@@ -2,7 +2,7 @@
 /*
  * Walks a directory in a snapshot and its live counterpart side by side, in the order of their names, for snapshot rollback. The caller
  * drives the walk, and chooses which directories to enter. The walk also remembers where each live directory was last seen (a place), so
- * that one can be found by its inode number and opened again, for example to move it back.
+ * that one can be found by its inode number and opened again, for example to move it back. Other commands use only the live side.
  *
  * The walk uses neither recursion nor paths, and a bounded number of descriptors, so the depth of a tree does not matter. It never
  * follows a symbolic link or enters another mount, whatever happens to the live tree meanwhile.
@@ -55,6 +55,8 @@ struct walk_entry {
     bool is_dir; /* on either side, according to the listing */
 };
 
+/* Compares two results of statx(2) with STATX_MNT_ID. */
+bool is_same_mount(const struct statx *a, const struct statx *b);
 /* Opens the directory @name in @dir with O_PATH. Returns the descriptor or -errno; -EXDEV means that it is a mount point. */
 int walk_open(int dir, const char *name, struct stat *ret);
 /* Opens the live directory @p in the same way, starting from the top. Fails with -ESTALE if it is no longer there. */

@@ -174,7 +174,7 @@ def hostile_names(c, top):
         assert "$'" in safe(*args, status=0) or line in ('scrub @', 'trash list @'), line
     wait_until('status names the full quota', lambda: "$'" in safe('status'))
     safe('quota', 'remove', name, status=0)
-    quoted = re.search(r"\$'.*'", safe('verify', name, status=1)).group()
+    quoted = re.search(r"\$'.*'", safe('locate', name, status=1)).group()
     assert subprocess.run(['bash', '-c', 'printf %s ' + quoted], capture_output=True).stdout == HOSTILE
 
 

@@ -155,7 +155,7 @@ def says_the_same(build: str) -> None:
             f.seek(150 << 20)
             f.write(b'y')
         commands = [(v, *o, f) for v in ('locate', 'explain', 'verify') for f in (small, sparse, m.path, '/etc/passwd')
-                    for o in ((), ('--json',))]
+                    for o in ((), ('--json',)) if (v, f) != ('verify', m.path)]  # The release refuses to verify a directory.
         commands += [('node', 'drain', '1'), ('node', 'drain', '9'), ('node', 'remove', '1'), ('node', 'drain', '1', '--cancel'),
                      ('node', 'maintenance', '1', 'off'), ('node', 'list'), ('meta', 'checkpoint'), ('meta', 'checkpoint', '--json'),
                      ('meta', 'promote', '1'), ('meta', 'remove', '9', '--json'), ('clean',), ('clean', '--json'), ('scrub', small),
