@@ -267,7 +267,8 @@ def corrupt_files(c, name):
 def corrupt():
     files = {'file%d' % i: '%04d' % i * (64 << 10) for i in range(24)}
     with Cluster(metas=1, storages=4, cluster_conf='pg_count=16') as c:
-        mount = c.start().mount()
+        c.start().wait_healthy()  # A node that has no map yet refuses a write, and gets it only in a comparison 30 s later.
+        mount = c.mount()
         write_tree(mount.path + '/tree', files)
         mount.umount()
 
