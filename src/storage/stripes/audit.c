@@ -61,30 +61,23 @@ static bool is_silent(const struct holder_group *g, const struct holder *h)
     return h->gap || (h->status < 0 && map_store_there(g->s->map, h->store));
 }
 
+static void take_confirmation(void *stripe, uint32_t member, const struct holder_call *c)
+{
+    struct listed_stripe *st = stripe;
+    const unsigned bit = 1U << c->key.position;
+
+    st->intact[member] = (uint8_t)((st->intact[member] & ~bit) | (c->status == 0 ? bit : 0));
+    if (c->status < 0 && c->status != -TC_E_CHUNK_CORRUPT && c->status != -TC_E_NOENT)
+        st->group->of[member].status = c->status;
+}
+
 /* Replaces what the rows say by what the disks have. */
 static void read_fragments(struct listed_stripe *st)
 {
-    struct holder_group *g = st->group;
-    const size_t mark = fiber_mark(g->f);
-    struct holder_call calls[HOLDERS_MAX];
-    uint32_t members[HOLDERS_MAX], n = 0;
+    const size_t mark = fiber_mark(st->group->f);
 
-    for (uint32_t i = 0; i < g->n; i++) {
-        if (!(st->rows[i] >> g->of[i].position & 1))
-            continue;
-        calls[n] = (struct holder_call){.store = g->of[i].store, .type = MSG_FRAGMENT_GET, .flags = FRAGMENT_CONFIRM, .key = st->key};
-        calls[n].key.position = g->of[i].position;
-        members[n++] = i;
-    }
-    (void)holders_call(g, calls, n);
-    for (uint32_t i = 0; i < n; i++) {
-        const unsigned bit = 1U << calls[i].key.position;
-
-        st->intact[members[i]] = (uint8_t)((st->intact[members[i]] & ~bit) | (calls[i].status == 0 ? bit : 0));
-        if (calls[i].status < 0 && calls[i].status != -TC_E_CHUNK_CORRUPT && calls[i].status != -TC_E_NOENT)
-            g->of[members[i]].status = calls[i].status;
-    }
-    fiber_release(g->f, mark);
+    holders_get_each(st, st->rows, (struct holder_call){.flags = FRAGMENT_CONFIRM}, take_confirmation, st);
+    fiber_release(st->group->f, mark);
 }
 
 static struct audited_fragment fragment_at(const struct listed_stripe *st, uint32_t position)
@@ -108,42 +101,43 @@ static struct audited_fragment fragment_at(const struct listed_stripe *st, uint3
     return best;
 }
 
+struct row_survey {
+    const struct listed_stripe *st;
+    struct stripe_parts parts;
+};
+
+static void take_rows(void *survey, uint32_t member, const struct holder_call *c)
+{
+    struct row_survey *x = survey;
+    const int r = holders_take_part(x->st, c, &x->parts);
+
+    if (r < 0)
+        x->st->group->of[member].status = r;
+}
+
 /* Asks for the intact blocks of the corrupt fragments. Returns whether each frame can be read. */
 static bool judge_rows(const struct listed_stripe *st, struct finding *x)
 {
     struct holder_group *g = st->group;
     const struct stripe_header *h = &st->header;
     const size_t mark = fiber_mark(g->f);
-    struct stripe_parts parts = {.rows = h->fragment_bytes / BLOCK_SIZE};
-    struct holder_call calls[HOLDERS_MAX];
-    uint32_t members[HOLDERS_MAX], n = 0;
+    struct row_survey survey = {.st = st, .parts.rows = h->fragment_bytes / BLOCK_SIZE};
+    uint8_t lacking = 0, asked[HOLDERS_MAX];
     bool readable = true;
 
-    for (uint32_t i = 0; i < g->n; i++) {
-        const int index = stripe_fragment_at(h, g->of[i].position);
-
-        if (index < 0 || x->fragments[index].health == FRAGMENT_IS_INTACT || g->of[i].status < 0 || !(st->rows[i] >> g->of[i].position & 1))
-            continue;
-        calls[n] = (struct holder_call){.store = g->of[i].store, .type = MSG_FRAGMENT_GET, .flags = FRAGMENT_CONFIRM, .key = st->key,
-                                        .rows = parts.rows};
-        calls[n].key.position = g->of[i].position;
-        members[n++] = i;
-    }
-    (void)holders_call(g, calls, n);
-    for (uint32_t i = 0; i < n; i++) {
-        if (calls[i].status == 0)
-            stripe_parts_add(&parts, (uint32_t)stripe_fragment_at(h, calls[i].key.position), NULL, calls[i].intact);
-        else if (calls[i].status != -TC_E_CHUNK_CORRUPT && calls[i].status != -TC_E_NOENT)
-            g->of[members[i]].status = calls[i].status;
-    }
+    for (uint32_t i = 0; i < h->k + h->m; i++)
+        lacking |= (uint8_t)((unsigned)(x->fragments[i].health != FRAGMENT_IS_INTACT) << h->positions[i]);
+    for (uint32_t i = 0; i < g->n; i++)
+        asked[i] = g->of[i].status < 0 ? 0 : st->rows[i] & lacking;
+    holders_get_each(st, asked, (struct holder_call){.flags = FRAGMENT_CONFIRM, .rows = survey.parts.rows}, take_rows, &survey);
     fiber_release(g->f, mark);
     for (uint32_t i = 0; i < h->k + h->m; i++) {
         if (x->fragments[i].health == FRAGMENT_IS_INTACT)
-            stripe_parts_add(&parts, i, NULL, block_mask_of(parts.rows));
+            stripe_parts_add(&survey.parts, i, NULL, block_mask_of(survey.parts.rows));
     }
     work_count(WORK_ITEMS, h->n_blocks / 4);
     for (uint32_t i = 0; i < h->k; i++)
-        x->available[i] = stripe_rows_available(h, &parts, i);
+        x->available[i] = stripe_rows_available(h, &survey.parts, i);
     for (struct stripe_frame frame = {0}; readable && stripe_frame_next(h, &frame);)
         readable = stripe_frame_available(h, x->available, frame);
     return readable;

@@ -267,6 +267,42 @@ struct fragment_set *fragment_set_new(struct fiber *f)
     return fiber_hold(f, fragment_set_free, tc_calloc(1, sizeof(struct fragment_set)));
 }
 
+void holders_get_each(const struct listed_stripe *st, const uint8_t *listed, struct holder_call like,
+                      void (*take)(void *arg, uint32_t member, const struct holder_call *c), void *arg)
+{
+    const struct holder_group *g = st->group;
+
+    like.type = MSG_FRAGMENT_GET;
+    like.key = st->key;
+    for (uint32_t shift = 0; shift < STRIPE_WIDTH_MAX; shift++) {
+        struct holder_call calls[HOLDERS_MAX];
+        uint32_t members[HOLDERS_MAX], n = 0;
+
+        for (uint32_t i = 0; i < g->n; i++) {
+            like.store = g->of[i].store;
+            like.key.position = (uint8_t)((g->of[i].position + shift) % STRIPE_WIDTH_MAX);
+            if (!(listed[i] >> like.key.position & 1))
+                continue;
+            calls[n] = like;
+            members[n++] = i;
+        }
+        if (n)
+            (void)holders_call(g, calls, n);
+        for (uint32_t i = 0; i < n; i++)
+            take(arg, members[i], &calls[i]);
+    }
+}
+
+int holders_take_part(const struct listed_stripe *st, const struct holder_call *c, struct stripe_parts *parts)
+{
+    if (c->status < 0)
+        return c->status == -TC_E_CHUNK_CORRUPT || c->status == -TC_E_NOENT ? 0 : c->status;
+    if (parts->n == ARRAY_SIZE(parts->of) - STRIPE_WIDTH_MAX)
+        return -TC_E_AGAIN;
+    stripe_parts_add(parts, (uint32_t)stripe_fragment_at(&st->header, c->key.position), c->data ? c->data->data : NULL, c->intact);
+    return 0;
+}
+
 struct fetch {
     const struct listed_stripe *st;
     struct fragment_set *set;
@@ -366,28 +402,26 @@ static void decode_rows_job(void *arg)
         x->status = fragment_hash(out->data, out->len) == h->hashes[x->index] ? 0 : -TC_E_CHUNK_CORRUPT;
 }
 
+static void take_part(void *fetch, uint32_t member TC_UNUSED, const struct holder_call *c)
+{
+    struct fetch *x = fetch;
+    const int r = holders_take_part(x->st, c, &x->parts);
+
+    x->failure = r < 0 ? r : x->failure;
+}
+
 /* Adds the intact blocks of the corrupt fragments to the intact fragments, and decodes each row on its own. */
 static int fetch_by_rows(struct fetch *x)
 {
     const struct holder_group *g = x->st->group;
-    struct holder_call calls[HOLDERS_MAX];
-    uint32_t n = 0;
+    const struct stripe_header *h = &x->st->header;
+    uint8_t lacking = 0;
 
-    for (uint32_t i = 0; i < g->n; i++) {
-        const uint8_t position = g->of[i].position;
-
-        if (!(x->corrupt[i] >> position & 1) || x->set->of[stripe_fragment_at(&x->st->header, position)])
-            continue;
-        calls[n] = (struct holder_call){.store = g->of[i].store, .type = MSG_FRAGMENT_GET, .key = x->st->key, .rows = x->parts.rows};
-        calls[n++].key.position = position;
-    }
-    (void)holders_call(g, calls, n);
-    for (const struct holder_call *c = calls; c < calls + n; c++) {
-        if (c->status == 0)
-            stripe_parts_add(&x->parts, (uint32_t)stripe_fragment_at(&x->st->header, c->key.position), c->data->data, c->intact);
-        else if (c->status != -TC_E_CHUNK_CORRUPT && c->status != -TC_E_NOENT)
-            x->failure = c->status;
-    }
+    for (uint32_t i = 0; i < h->k + h->m; i++)
+        lacking |= (uint8_t)((unsigned)!x->set->of[i] << h->positions[i]);
+    for (uint32_t i = 0; i < g->n; i++)
+        x->corrupt[i] &= lacking;
+    holders_get_each(x->st, x->corrupt, (struct holder_call){.rows = x->parts.rows}, take_part, x);
     x->result = fragment_set_new(g->f);
     stripe_job(g->f, g->s, decode_rows_job, x);
     return x->status == -TC_E_NODATA && x->failure ? x->failure : x->status;

@@ -81,6 +81,15 @@ struct holder_call {
 int holders_call(const struct holder_group *g, struct holder_call *calls, uint32_t n);
 
 /*
+ * Sends the GET @like for each fragment in @listed, which is like st->rows. That includes those that a member has of other positions
+ * (PROTOCOL 23.17). @take gets each answer, whose data belongs to the fiber.
+ */
+void holders_get_each(const struct listed_stripe *st, const uint8_t *listed, struct holder_call like,
+                      void (*take)(void *arg, uint32_t member, const struct holder_call *c), void *arg);
+/* Adds the answer to a GET of rows to @parts, and leaves room for the intact fragments. Returns the error if it proves nothing. */
+TC_MUST_CHECK int holders_take_part(const struct listed_stripe *st, const struct holder_call *c, struct stripe_parts *parts);
+
+/*
  * These read enough fragments of a stripe with a header from the members that have listed them, and decode on a worker thread. The caller
  * has a turn. NODATA means that every such member was tried, and that too many blocks of some row are corrupt or gone. The results then
  * have the rest, as after stripe_rebuild_rows() and stripe_decode_rows(). Other errors prove nothing.

@@ -48,14 +48,14 @@ TC_MUST_CHECK int stripe_frame_unpack(struct stripe_frame frame, const uint8_t *
 
 /* ---- Decoding by rows. A *row* is the blocks at the same offset of all fragments, and any k of them determine the others. ---- */
 
-/* The same range of @rows blocks in several fragments. Each fragment may be there twice, from both sets of a transition. */
+/* The same range of @rows blocks in several fragments. Several members may each have a copy of the same one. */
 struct stripe_parts {
     uint32_t rows, n;
     struct stripe_part {
         uint32_t index;
         const uint8_t *data; /* borrowed; stripe_rows_available() does not need it */
         struct block_mask intact;
-    } of[2 * STRIPE_WIDTH_MAX];
+    } of[3 * STRIPE_WIDTH_MAX];
 };
 
 void stripe_parts_add(struct stripe_parts *parts, uint32_t index, const uint8_t *data, struct block_mask intact);
