@@ -83,7 +83,8 @@ static void tell_remainder(const struct run *r, const char *command)
         cli_note(r->cli, "fragments that cannot be returned, because their class was changed or removed and no trace of their stripes is "
                  "left: %" PRIu64 ". Restore the files that `tercet damaged` lists from a backup", left->obsolete);
     if (left->unreadable)
-        cli_note(r->cli, "fragments and blocks that the cluster needs, but that are corrupt here too: %" PRIu64, left->unreadable);
+        cli_note(r->cli, "fragments and blocks that the cluster needs, but that are corrupt here too: %" PRIu64 ". It was offered the "
+                 "intact blocks of such fragments, and `tercet damaged` lists what is still lost", left->unreadable);
     if (r->report.index_gaps)
         cli_note(r->cli, "a part of this directory's index is lost, so it may have data that was not examined");
     if (left->unconfirmed)

@@ -8,6 +8,7 @@
 #include "sim/stripes.h"
 #include "storage/rescue/rescue.h"
 #include "storage/server/server_int.h"
+#include "storage/stripes/fragment_repair.h"
 
 enum { BLOCKS = 8, RETRIES_MS = 20000 };
 
@@ -280,7 +281,95 @@ START_TEST(a_corrupt_fragment_is_reported)
     abandon(holders + 1, 2);
     ck_assert(!rescue_is_complete(rescue(holders[1])));
     ck_assert_uint_eq(report.left.unreadable, 1);
-    ck_assert_uint_eq(fragments_seen(ino, holders[0], NULL), 1);
+    ck_assert_uint_eq(files_damaged(), 1);
+}
+END_TEST
+
+static void flip_row(struct seen_fragment fragment, uint32_t row)
+{
+    ck_assert(sim_disk_flip(sim_node_disk(node_at(fragment.node)->node), fragment.path, (uint64_t)row * BLOCK_SIZE + 9, 4));
+}
+
+/* Both old disks have a bad block, but in different rows. The survivor keeps the rest of both until the vacancies are filled. */
+START_TEST(intact_blocks_of_corrupt_fragments)
+{
+    start(2, 1, 0);
+    flip_row(only_fragment(ino, holders[1]), 0);
+    flip_row(only_fragment(ino, holders[2]), 1);
+    abandon(holders + 1, 2);
+    ck_assert(!rescue_is_complete(rescue(holders[1])) && report.left.unreadable == 1);
+    ck_assert(!rescue_is_complete(rescue(holders[2])) && report.left.unreadable == 1);
+    assert_reads();
+    ck_assert_uint_eq(files_damaged(), 0);
+    resume();
+    for (uint32_t p = 1; p < 3; p++) {
+        node_lose_disk(holders[p]);
+        store_boot(node_at(holders[p]));
+    }
+    AWAIT(only_stripe(ino).complete && fragments_seen(ino, holders[0], NULL) == 1);
+    assert_reads();
+}
+END_TEST
+
+/* The survivor's own fragment has a bad block, which only the blocks that it keeps for the vacancies can repair. */
+START_TEST(kept_blocks_repair_a_member)
+{
+    start(2, 1, 0);
+    for (uint32_t p = 0; p < 3; p++)
+        flip_row(only_fragment(ino, holders[p]), p);
+    abandon(holders + 1, 2);
+    (void)read_back();
+    (void)rescue(holders[1]);
+    (void)rescue(holders[2]);
+    cluster_say_scrub(scene.c);
+    run_ms(5000);
+    AWAIT(!fragment_repair_totals(node_at(holders[0])->server).damaged);
+    assert_reads();
+}
+END_TEST
+
+static int verify_file(struct fiber *f, void *arg TC_UNUSED)
+{
+    static struct verify v;
+    const struct data_file file = data_file_of(ino, sizeof written);
+    struct tool_members servers = {0};
+
+    tool_members_add(&servers, 0, scene.c->members[0].endpoint);
+    verify_init(&v, &file);
+    ck_assert(storage_query_open(f, &servers, &v.c.d));
+    while (replica_walk_next(&v.c))
+        ;
+    replica_walk_fini(&v.c);
+    tool_members_fini(&servers);
+    return 0;
+}
+
+/* `tercet verify` reads the fragment of a vacancy like any other, and so finds its corruption. */
+START_TEST(a_kept_fragment_is_verified)
+{
+    static struct fibers commands;
+    struct seen_fragment kept[SEEN_MAX];
+
+    start(2, 1, 0);
+    abandon(holders + 1, 2);
+    assert_gives(holders[1], 1, 0);
+    ck_assert_uint_eq(fragments_seen(ino, holders[0], kept), 2);
+    fragment_corrupt(kept[kept[0].key.position == 0]);
+    commands.env = sim_node_boot(sim_node_new(scene.c->s, "verifier"));
+    OK(fiber_start(&commands, verify_file, NULL));
+    AWAIT(!commands.n);
+    ck_assert_uint_eq(files_damaged(), 1);
+}
+END_TEST
+
+/* The directory was marked as an outdated copy before its node was given up. */
+START_TEST(an_outdated_copy)
+{
+    start(2, 1, 0);
+    server_outdated(node_at(holders[1])->server);
+    abandon(holders + 1, 2);
+    assert_gives(holders[1], 1, 0);
+    assert_reads();
 }
 END_TEST
 
@@ -515,7 +604,8 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {in_the_pause, after_the_pause, all_holders_abandoned, no_node_to_give_it_to, no_space_for_it,
-                                  a_silent_member_is_not_a_success, a_corrupt_fragment_is_reported, garbage_is_not_given,
+                                  a_silent_member_is_not_a_success, a_corrupt_fragment_is_reported, intact_blocks_of_corrupt_fragments,
+                                  kept_blocks_repair_a_member, a_kept_fragment_is_verified, an_outdated_copy, garbage_is_not_given,
                                   a_snapshot_needs_the_stripe, a_replaced_disk, a_removed_layout_is_reported, bytes_of_a_lost_stripe,
                                   bytes_of_a_corrupt_block, newer_blocks_are_only_saved, stubs_are_saved_until_the_pause_ends,
                                   deleted_and_truncated_blocks_are_no_loss, leftover_of_a_recoded_stripe, leftover_of_a_deleted_file,

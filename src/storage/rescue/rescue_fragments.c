@@ -13,6 +13,8 @@ struct offer {
     struct stripe_header header;
     struct listed_stripe listed;
     struct buf *data;
+    uint32_t rows; /* If this is not 0, the fragment is corrupt, and `data` has only the blocks `intact`. */
+    struct block_mask intact;
 };
 
 static int list_stripe(struct offer *o)
@@ -38,7 +40,7 @@ static bool has_own_row(const struct offer *o, uint32_t member)
 static int put(struct offer *o, uint32_t member, uint8_t position, struct buf *data)
 {
     struct holder_call call = {.store = o->g->of[member].store, .type = MSG_FRAGMENT_PUT, .flags = FRAGMENT_COPY, .key = o->row->key,
-                               .header = o->row->header, .data = data};
+                               .header = o->row->header, .data = data, .rows = data ? o->rows : 0, .intact = o->intact};
     int r;
 
     call.key.position = position;
@@ -73,6 +75,8 @@ static int choose_host(const struct offer *o, uint32_t refused)
 
         if (h->status < 0 || !h->in_c1 || h->space != HOLDER_SPACIOUS || (refused >> i & 1) || !has_own_row(o, i))
             continue;
+        if (o->listed.rows[i] >> o->row->key.position & 1) /* Its blocks and these may complete each other. */
+            return (int)i;
         if (best < 0 || __builtin_popcount(o->listed.rows[i]) < __builtin_popcount(o->listed.rows[best]))
             best = (int)i;
     }
@@ -134,6 +138,20 @@ static int read_own(struct fiber *f, struct storage_server *s, struct offer *o)
     return r == -TC_E_IO || r == -TC_E_VERSION ? -TC_E_CHUNK_CORRUPT : r;
 }
 
+/* The fragment still counts as corrupt afterwards, because the cluster may need its other blocks too. */
+static int offer_blocks(struct fiber *f, struct storage_server *s, struct offer *o)
+{
+    int r;
+
+    o->rows = o->header.fragment_bytes / BLOCK_SIZE;
+    r = fragment_read_blocks(f, s->cs, &o->row->key, 0, o->rows, &o->data, &o->intact);
+    if (r == 0)
+        r = give_to_successors(o);
+    else if (r == -TC_E_IO)
+        r = 0;
+    return r < 0 ? r : -TC_E_CHUNK_CORRUPT;
+}
+
 /* Returns 1 if the cluster has taken the fragment, and 0 if it has no use for it. */
 static int offer_fragment(struct fiber *f, struct storage_server *s, struct offer *o)
 {
@@ -153,6 +171,8 @@ static int offer_fragment(struct fiber *f, struct storage_server *s, struct offe
     if (r < 0 || is_present(o))
         return r;
     r = read_own(f, s, o);
+    if (r == -TC_E_CHUNK_CORRUPT)
+        return offer_blocks(f, s, o);
     if (r == 0)
         r = give_to_successors(o);
     return r < 0 ? r : 1;

@@ -463,7 +463,7 @@ static int open_store(struct storage_server *s)
 
 static int open_files(struct storage_server *s)
 {
-    int r = outdated_check(s);
+    int r = s->removed ? 0 : outdated_check(s); /* A rescue serves nothing, so the age of its data does no harm. */
 
     if (r == 0)
         r = identity_load(s);
