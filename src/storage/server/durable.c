@@ -125,7 +125,7 @@ static int repair(struct durable *d, const struct buf *newest, const struct buf 
 
     if (other && slice_cmp(bytes, slice_of(other->data, other->len)) == 0)
         return 0;
-    if (!other)
+    if (!other && d->count > 1) /* Otherwise the second copy was never written. */
         LOG_WARN("storage", "one of two copies of a file is missing or corrupt; restoring it from the other", "dir=%s file=%s", d->dir,
                  d->name);
     d->made = false;
