@@ -50,6 +50,8 @@ json_t *salvage_report(struct context *c)
                        s->leader < 0 ? tool_no_leader(s) : NULL, "files", "deleted_files", 0);
     STATUS_PASS_ON(report, found, generation);
     STATUS_PASS_ON(report, found, blocked);
+    if (tool_leader(s)->deletions_paused)
+        json_object_set_new(report, "deletions_paused", json_true());
     if ((found->deleted_files || found->files || found->saved) &&
         recover_list_files(c, c->members.endpoints[s->leader], (struct risk_scan_req){.salvage = true}, NULL, report) != 0)
         json_object_update_new(report, json_pack("{s:s,s:s}", "state", "unknown", "blocked", "the files could not be listed"));

@@ -144,6 +144,9 @@ void salvage_print(const json_t *report)
 {
     const char *state = json_text(report, "state", "none");
 
+    if (json_is_true(json_object_get(report, "deletions_paused"))) /* The comparison does not see fragments. */
+        printf("Older metadata can revive a deleted file whose fragments are gone, and reading it then fails with EIO. Run\n"
+               "`tercet damaged` to list such files, and delete them again or restore them from a backup.\n");
     if (strcmp(state, "none") == 0)
         return;
     if (strcmp(state, "unknown") != 0)

@@ -183,7 +183,8 @@ def pause(c):
     c.tercet('meta', 'dump', c.dir + '/dump')
     c.storage(6).kill()
     c.empty_members()
-    c.tercet('meta', 'load', c.dir + '/dump', '--as-dumped', '--placement=own', timeout=120)
+    said = c.tercet('meta', 'load', c.dir + '/dump', '--as-dumped', '--placement=own', timeout=120).stdout
+    assert 'revive a deleted file' in said, said
     c.await_state([6], 'down')
     assert 'node 6 does not respond' in run(c, 'add other --dry-run')
     refused(c, 'resume --yes', 'unreachable', 'storage node 6 is down')
