@@ -249,9 +249,12 @@ static int carry_blocks(struct chunk_store *cs, const struct chunk *c, const uin
 int history_carry_pending(struct chunk_store *cs, const struct chunk *c, void (*done)(void *arg, int status), void *arg)
 {
     uint32_t blocks[BLOCKS_PER_CHUNK], n = 0, max = record_blocks_max(cs);
-    struct carry *carry = tc_malloc(sizeof(*carry));
+    struct carry *carry;
     int r = -TC_E_NOENT;
 
+    if (*deletions_in_flight(cs, c->key.ino)) /* The copy would follow the deletion in the journal, and undo it in a replay. */
+        return -TC_E_AGAIN;
+    carry = tc_malloc(sizeof(*carry));
     *carry = (struct carry){.done = done, .arg = arg};
     for (uint32_t b = 0; c->pend && b < c->n; b++) {
         if (c->pend[b].buf)
@@ -265,13 +268,4 @@ int history_carry_pending(struct chunk_store *cs, const struct chunk *c, void (*
         return 0;
     free(carry);
     return r;
-}
-
-bool history_wants_carried(struct chunk_store *cs, const struct chunk *c, const struct rec_item *it)
-{
-    struct block blk = chunk_block_get(c, it->first);
-
-    if (blk.kind == RUN_NONE)
-        return c->older && history_covers(cs, c, it->first, epoch_gen(it->vepoch));
-    return blk.vepoch > it->vepoch || (blk.vepoch == it->vepoch && blk.vseq >= it->vseq);
 }

@@ -298,6 +298,7 @@ struct chunk_store {
     uint64_t flushed; /* position of the last flush */
     uint64_t replay_bytes; /* memory that a restart would need for what was merged since then */
 
+    uint32_t deletions[1024]; /* see deletions_in_flight() */
     struct purge_part *purge; /* the records of a purge that is not complete yet */
     struct digests *digests;
     struct file_table *file_table;
@@ -503,8 +504,6 @@ void history_row_decode(struct chunk *c, const uint8_t *p, uint32_t n, bool doub
 bool history_copy_lent(struct chunk_store *cs, struct chunk *c, void (*done)(void *arg, int status), void *arg);
 /* Journals a waiting chunk's pending data again, so that a checkpoint may pass its records. Unless this fails, @done follows. */
 TC_MUST_CHECK int history_carry_pending(struct chunk_store *cs, const struct chunk *c, void (*done)(void *arg, int status), void *arg);
-/* Whether a replay has a use for such an item. A trim or a purge may have been in flight when it was written. */
-bool history_wants_carried(struct chunk_store *cs, const struct chunk *c, const struct rec_item *it);
 
 /* chunk_holes.c */
 void holes_note(struct chunk_store *cs, struct chunk *c);
@@ -564,6 +563,8 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
 size_t rec_trim_bytes(const struct chunk_trim_op *op);
 void rec_put_trim(uint8_t *p, const struct chunk_trim_op *op);
 size_t rec_put_drop(uint8_t *p, const struct chunk_key *key);
+/* The number of trims, drops and purges of @ino that are being journaled. Other inodes share the counter. */
+uint32_t *deletions_in_flight(struct chunk_store *cs, uint64_t ino);
 void chunk_trim_one(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op);
 /* @purge is empty, or has the items of the record that purges the chunk. The blocks that its leading items without data name stay. */
 void chunk_drop_one(struct chunk_store *cs, struct chunk *c, struct slice purge);

@@ -102,6 +102,7 @@ static void rewritten(struct journal_req *req, int status)
     struct chunk_store *cs = op->drop.cs;
 
     cs_append_done(cs);
+    (*deletions_in_flight(cs, op->key.ino))--;
     if (status == 0) {
         status = purge_collect(cs, slice_of(w->record, w->iov.iov_len));
         if (status < 0)
@@ -191,6 +192,7 @@ static int rewrite(struct chunk_store *cs, struct chunk_purge_op *op, const stru
     w->req.done = rewritten;
     w->iov = (struct iovec){w->record, len};
     r = cs_append(cs, &w->iov, 1, &w->req);
+    *deletions_in_flight(cs, op->key.ino) += r == 0;
     if (r < 0)
         free(w);
     return r;

@@ -375,7 +375,7 @@ int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len)
             uncovered_apply(cs, c, &it);
         else if (it.lost && !p[REC_AT_PURGE])
             lost_apply(cs, c, &it);
-        else if (!it.lost && (p[REC_AT_ROLE] != ROLE_CARRIED || history_wants_carried(cs, c, &it)))
+        else if (!it.lost)
             (void)rec_apply(cs, c, &it, it.inl ? buf : NULL, it.inl ? data : NULL);
         data = it.inl ? data + (size_t)it.count * BLOCK_SIZE : data;
         chunk_put(cs, c);

@@ -153,12 +153,18 @@ bool was_removed(const struct chunk_store *cs, uint64_t ino)
     return cs->removed[removed_slot(ino)] == ino && TC_RULE(GONE_REFUSED);
 }
 
+uint32_t *deletions_in_flight(struct chunk_store *cs, uint64_t ino)
+{
+    return &cs->deletions[removed_slot(ino) % ARRAY_SIZE(cs->deletions)];
+}
+
 static void trim_done(struct journal_req *req, int status)
 {
     struct chunk_trim_op *op = container_of(req, struct chunk_trim_op, req);
     struct chunk_store *cs = op->cs;
 
     cs_append_done(cs);
+    (*deletions_in_flight(cs, op->ino))--;
     free(op->own);
     op->own = NULL;
     if (status == 0) {
@@ -186,6 +192,7 @@ int chunk_store_trim(struct chunk_store *cs, struct chunk_trim_op *op)
     op->iov = (struct iovec){op->own ? op->own : op->record, bytes};
     rec_put_trim(op->iov.iov_base, op);
     r = cs_append(cs, &op->iov, 1, &op->req);
+    *deletions_in_flight(cs, op->ino) += r == 0;
     if (r < 0) {
         free(op->own);
         op->own = NULL;
@@ -201,6 +208,7 @@ static void drop_done(struct journal_req *req, int status)
     int r;
 
     cs_append_done(cs);
+    (*deletions_in_flight(cs, op->key.ino))--;
     if (status == 0) {
         r = chunk_get(cs, &op->key, false, &c);
         if (r == 0) {
@@ -219,8 +227,12 @@ static void drop_done(struct journal_req *req, int status)
 
 int chunk_store_drop(struct chunk_store *cs, struct chunk_drop_op *op)
 {
+    int r;
+
     op->cs = cs;
     op->req = (struct journal_req){.done = drop_done};
     op->iov = (struct iovec){op->record, rec_put_drop(op->record, &op->key)};
-    return cs_append(cs, &op->iov, 1, &op->req);
+    r = cs_append(cs, &op->iov, 1, &op->req);
+    *deletions_in_flight(cs, op->key.ino) += r == 0;
+    return r;
 }
