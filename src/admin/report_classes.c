@@ -84,11 +84,13 @@ void report_classes(struct report *r)
     STATUS_FOREACH(c, leader->classes) {
         check_fill(r, c);
         if (c->stalled && c->id != CLASS_DEFAULT)
-            problem_add(r, PROBLEM_MIGRATION_STALLED, 0, "%s cannot move into the class %s, because %s%s",
-                        c->pending + c->recoding ? format_bytes(c->pending + c->recoding, size) : "data", c->name, class_stall_of(c).cause,
-                        leader->placement.spilling ? "; meanwhile, replicas use all kinds of disk" : "")
+            problem_add(r, PROBLEM_MIGRATION_STALLED, 0, "%s cannot move into the class %s, because %s",
+                        c->pending + c->recoding ? format_bytes(c->pending + c->recoding, size) : "data", c->name, class_stall_of(c).cause)
                 ->cure = class_stall_of(c).action;
     }
+    if (leader->placement.spilling)
+        problem_add(r, PROBLEM_REPLICAS_SPILLED, 0, "replicas use all kinds of disk, because a class cannot take their data off the %s "
+                    "nodes; if a server's only remaining disk fills up, new data has one replica less", leader->default_disks);
     if (leader->unreadable_spans)
         problem_add(r, PROBLEM_STRIPES_UNREADABLE, 0, "reads of some files fail, because their stripes have lost too many fragments");
     if (leader->capacity.percent_full >= SUGGEST_FROM_PERCENT && class_would_help(leader))

@@ -100,6 +100,11 @@ static void check_admin(struct report *r, const struct status_node *n)
         p = problem_add(r, PROBLEM_NODE_DRAINED, n->node, "storage node %u is drained", n->node);
         p->cure = report_text(r, "remove it with `tercet node remove %u`, or return it to service with `tercet node add %u`", n->node,
                               n->node);
+    } else if (n->admin == ADMIN_DRAIN && r->leader->placement.crowded && r->leader->placement.idle && !stuck) {
+        p = problem_add(r, PROBLEM_NODE_DRAINING, n->node, "the drain of storage node %u waits, because some placement groups would "
+                        "survive fewer failures without its replicas", n->node);
+        p->cure = report_text(r, CURE_WITHHELD ". Otherwise run `tercet node drain %u --cancel`", n->node);
+        p->severity = SEVERITY_WARNING;
     } else if (n->admin == ADMIN_DRAIN) {
         p = problem_add(r, PROBLEM_NODE_DRAINING, n->node, "storage node %u is being drained: %" PRIu64 " %sgroups left%s", n->node, left,
                         n->holder_groups ? "" : "placement ", stuck ? ", some of which have no node to move to" : "");

@@ -300,6 +300,41 @@ START_TEST(promise_grows_with_the_cluster)
 }
 END_TEST
 
+/* Node 2 is the only SSD of its zone until its kind is changed, and then it is down for so long that its groups are rebuilt. */
+START_TEST(former_replica_of_another_kind_stays)
+{
+    scene.zones = 3;
+    archive = stripes_start((struct stripes_setup){.k = 2, .m = 1, .spares = 1, .separate = true, .manual = true});
+    ino = file_create("file", BLOCKS);
+    set_kind(7, DISK_SSD);
+    set_kind(2, DISK_HDD);
+    AWAIT(chunks_on(2) == 1);
+    node_power_cut(2);
+    AWAIT(most_in_a_zone(false) == 2);
+    store_boot(node_at(2));
+    set_kind(2, DISK_HDD);
+    run_ms(2 * RETRIES_MS);
+    ck_assert_uint_eq(chunks_on(2), 1);
+}
+END_TEST
+
+START_TEST(status_explains_a_drain_that_keeps_former_replicas)
+{
+    start(1, 1, 6, 3, true);
+    node_power_cut(5);
+    AWAIT(holds_nothing(5) && chunks_on(2) == 1);
+    run(NODE_DRAIN, 2, NOTHING, NULL);
+    node_power_cut(2);
+    AWAIT(holds_nothing(2));
+    store_boot(node_at(2));
+    AWAIT(reports(PROBLEM_NODE_DRAINING, "would survive fewer failures"));
+    run_ms(RETRIES_MS);
+    ck_assert_uint_eq(chunks_on(2), 1);
+    run(NODE_REMOVE, 5, 1, NULL);
+    AWAIT(holds_nothing(2) && chunks_on(2) == 0);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -307,6 +342,7 @@ int main(void)
         drain_waits_for_the_node_beside_it, change_of_kind_waits, crowded_group_takes_no_data, operator_accepts_a_crowded_layout,
         urgent_round_leaves_out_the_crowding_holder, crowded_stripe_is_not_sealed_later, former_replica_makes_up_for_a_crowded_group,
         promise_grows_with_the_cluster,
+        former_replica_of_another_kind_stays, status_explains_a_drain_that_keeps_former_replicas,
     };
 
     return cases_run("promises", tests, ARRAY_SIZE(tests));

@@ -19,8 +19,8 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
 #define CURE_SERVER_DISK "free up space on the filesystem that holds its data directory, or move the directory to a larger disk"
 #define CURE_CLASS_RESUME "check your files, and run `tercet class resume`"
 #define CURE_WITHHELD \
-    "on the servers that the data is to leave, add a disk, or start the other nodes and free up space on them; emptying the trash with " \
-    "`tercet trash empty MOUNT` may be enough. Otherwise undo the change with `tercet node drain N --cancel` or `tercet node kind`"
+    "on the servers that the data is to leave, add a disk, start the nodes that are down or remove those that will not return, and free " \
+    "up space; it may be enough to empty the trash with `tercet trash empty MOUNT`"
 #define CURE_NODE_DISK "delete files, add storage nodes or install a larger disk"
 #define CURE_EMPTY_TRASH "empty the trash with `tercet trash empty MOUNT`"
 #define CURE_RESERVE "free up space on the filesystem that holds its data directory, and check that it can write to `ballast` there"
@@ -141,7 +141,10 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_HOLDERS_DEGRADED, "holders_degraded", CLUSTER, WARNING, "start or replace the storage nodes that are down") \
     P(PROBLEM_HOLDERS_MOVING, "holders_moving", CLUSTER, WARNING, "no action is needed; the data is copied in the background") \
     P(PROBLEM_CLASS_CROWDED, "class_crowded", CLUSTER, WARNING, NULL) \
-    P(PROBLEM_MOVES_WITHHELD, "moves_withheld", CLUSTER, WARNING, CURE_WITHHELD) \
+    P(PROBLEM_MOVES_WITHHELD, "moves_withheld", CLUSTER, WARNING, \
+      CURE_WITHHELD ". Otherwise undo the change with `tercet node drain N --cancel` or `tercet node kind`") \
+    P(PROBLEM_REPLICAS_SPILLED, "replicas_spilled", CLUSTER, WARNING, \
+      "start or replace the storage nodes that are down; the replicas then move back, and the space is freed") \
     P(PROBLEM_DELETIONS_PAUSED, "deletions_paused", CLUSTER, WARNING, CURE_CLASS_RESUME) \
     P(PROBLEM_MIGRATION_STALLED, "migration_stalled", CLUSTER, WARNING, NULL) \
     P(PROBLEM_STRIPES_UNREADABLE, "stripes_unreadable", CLUSTER, ERROR, \

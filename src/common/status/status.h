@@ -131,7 +131,7 @@ STATUS_DECLARE(status_survival, STATUS_SURVIVAL)
 
 #define STATUS_PLACEMENT(F) \
     F(ALWAYS, flag, idle) F(ALWAYS, u64, waiting) F(ALWAYS, u64, stuck) F(ALWAYS, u64, stalled) \
-    F(OPTIONAL, u64, withheld) F(OPTIONAL, flag, spilling)
+    F(OPTIONAL, u64, withheld) F(OPTIONAL, flag, crowded) F(OPTIONAL, flag, spilling)
 STATUS_DECLARE(status_placement, STATUS_PLACEMENT)
 
 /* The nodes that hold the replicas of some placement groups, where 0 is a missing replica. */

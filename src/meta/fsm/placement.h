@@ -24,6 +24,8 @@ struct placement_store {
     bool failing; /* ... but not for long: what it holds does not wait for its turn */
     bool lost;    /* It is PLACEMENT_OUT because it has failed, and not because an operator has given it up. */
     bool foreign; /* It has another kind of disk than the table uses. */
+    bool awaited; /* It is down, but not yet for so long that its groups would be rebuilt. */
+    bool stocked; /* It may have replicas, even of groups that it has left. */
     uint64_t device; /* as in struct site */
 };
 
@@ -153,9 +155,8 @@ struct placement_plan {
     uint32_t withheld; /* those of them that could move, but would then survive less than promised */
     uint64_t *quota;  /* of each store: groups that are its share */
     struct survival promised;
-    bool has_foreign; /* Some member of the placement table has the wrong kind of disk. */
+    struct survival survives; /* what all complete sets do if their members are intact */
     /* These are for a layout. */
-    struct survival survives; /* what all its sets do if their members are intact */
     struct survival offered;  /* what its limits would guarantee */
     bool blocked;             /* Some group cannot take any stripe that keeps the promise. */
 };

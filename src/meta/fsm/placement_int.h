@@ -32,7 +32,7 @@ void planner_move(struct planner *p, uint32_t pg, enum placement_reason why, con
 void planner_balance(struct planner *p);
 /* Whether the group may move to @set. A vacant place counts as keeping its present member. */
 bool planner_keeps_promise(const struct planner *p, uint32_t pg, const uint32_t *set);
-/* Adds to the plan what the table of a layout survives. */
+/* Adds to the plan what its table survives. */
 void planner_survey(const struct planner *p);
 
 static inline uint32_t seat_of(const struct planner *p, uint64_t store)

@@ -482,8 +482,6 @@ static void find_promise(const struct planner *p)
     bool *members = p->t->parity ? NULL : placement_members(p->t);
 
     p->plan->promised = members ? placement_best(p->t, p->seats, members, false) : p->t->promised;
-    for (uint32_t i = 0; members && i < p->t->n_stores; i++)
-        p->plan->has_foreign = p->plan->has_foreign || (members[i] && p->t->stores[i].foreign);
     free(members);
 }
 

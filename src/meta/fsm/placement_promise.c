@@ -12,7 +12,9 @@ static uint32_t members_needed(const struct placement_task *t)
 
 static bool is_relied_on(const struct placement_store *node, enum reliance reliance)
 {
-    return reliance == RELY_ON_ALL || (node->alive && !node->failing) || (reliance == RELY_ON_EXPECTED && node->role != PLACEMENT_OUT);
+    const bool expected = node->role != PLACEMENT_OUT || node->awaited;
+
+    return reliance == RELY_ON_ALL || (node->alive && !node->failing) || (reliance == RELY_ON_EXPECTED && expected);
 }
 
 /* A node that is new to @g always counts, because its transition cannot end without it. */
@@ -72,16 +74,17 @@ void planner_survey(const struct planner *p)
     const struct placement_task *t = p->t;
     struct placement_plan *plan = p->plan;
 
-    plan->survives = survival_uniform(t->parity);
+    plan->survives = survival_uniform(t->n - members_needed(t));
     plan->offered = placement_limits_survive(p->limits, t->parity);
-    for (const struct map_pg *g = t->pgs; t->parity && g < t->pgs + t->pg_count; g++) {
+    for (const struct map_pg *g = t->pgs; g < t->pgs + t->pg_count; g++) {
         uint32_t set[PG_VOTERS_MAX];
 
         find_seats(p, g->voters, g->n, set);
-        plan->survives = survival_min(plan->survives, set_survives(p, g, set, RELY_ON_ALL));
-        plan->blocked = plan->blocked || !takes_stripes(p, set);
+        if (g->n >= t->n)
+            plan->survives = survival_min(plan->survives, set_survives(p, g, set, RELY_ON_ALL));
+        plan->blocked = plan->blocked || (t->parity && !takes_stripes(p, set));
         find_seats(p, g->next, g->n_next, set);
-        if (g->n_next)
+        if (g->n_next >= t->n)
             plan->survives = survival_min(plan->survives, set_survives(p, g, set, RELY_ON_ALL));
     }
 }
@@ -107,7 +110,7 @@ struct survival placement_best(const struct placement_task *t, const struct plac
 
     for (uint32_t i = 0; i < t->n_stores; i++) {
         const struct placement_store *node = &t->stores[i];
-        const bool stays = node->foreign ? members[i] : node->role != PLACEMENT_OUT || node->lost;
+        const bool stays = node->foreign ? members[i] || (!t->parity && node->stocked) : node->role != PLACEMENT_OUT || node->lost;
 
         if (stays || (with_leaving && members[i] && node->alive))
             candidates[n++] = seat_domains(&seats[i]);

@@ -134,17 +134,31 @@ void promises_take_plan(struct meta_server *s, const struct plan_job *job)
     table->promised = job->plan.promised;
     table->survives = job->plan.survives;
     table->blocked = job->plan.blocked;
-    table->has_foreign = job->plan.has_foreign;
     table->withheld = job->plan.withheld;
     if (l)
         raise_promise(s, l, job);
-    spills = must_spill(s, replicas->spills || replicas->has_foreign);
+    spills = must_spill(s, replicas->spills);
     if (spills == replicas->spills)
         return;
     LOG_INFO("meta", spills ? "placing replicas on all kinds of disk, because a class cannot take data"
                             : "returning replicas to the disks of the class default", "disks=%s", disk_kind_name(default_disks(s)));
     replicas->spills = spills;
     placement_soon(s);
+}
+
+bool promises_know_layouts(struct meta_server *s)
+{
+    const struct classes *c = fsm_classes(s->fsm);
+    bool known = true;
+
+    for (uint32_t i = 0; default_disks(s) != DISK_ANY && i < c->n_layouts; i++) {
+        struct table_plan *table = table_plan_of(s, c->layouts[i].id);
+
+        table->due = table->due || !table->surveyed;
+        known = known && table->surveyed;
+    }
+    table_plan_of(s, 0)->due = !known;
+    return known;
 }
 
 void promises_beat(struct meta_server *s, struct store_beat_res *res)
@@ -157,9 +171,9 @@ void promises_beat(struct meta_server *s, struct store_beat_res *res)
 
 bool layout_is_crowded(struct meta_server *s, const struct layout *l)
 {
-    const struct table_plan *table = table_plan_of(s, l->id);
+    const struct table_plan *table = table_plan_of(s, l ? l->id : 0);
 
-    return table->surveyed && !survival_keeps(table->survives, layout_promised(l));
+    return table->surveyed && !survival_keeps(table->survives, l ? layout_promised(l) : table->promised);
 }
 
 uint32_t default_disks_now(struct meta_server *s)

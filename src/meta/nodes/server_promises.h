@@ -15,9 +15,11 @@ TC_MUST_CHECK int promises_judge_departure(struct meta_server *s, const struct n
                                            struct layout_promise promises[LAYOUTS_MAX], struct node_admin_req *out);
 /* Records what a plan has found out about its table, and raises the promise of a layout that has come to survive more. */
 void promises_take_plan(struct meta_server *s, const struct plan_job *job);
+/* Whether it is known which disks the placement table may use. If not, it makes the missing plans due, and then that of the table. */
+bool promises_know_layouts(struct meta_server *s);
 /* Tells a node what the placement table promises. */
 void promises_beat(struct meta_server *s, struct store_beat_res *res);
-/* Whether some group of the layout survives less than it promises, even with all its members. */
+/* Whether some group of the layout, or of the placement table if @l is NULL, survives less than promised with all its members. */
 bool layout_is_crowded(struct meta_server *s, const struct layout *l);
 /* The kind of disk that the placement table may use now. A restriction yields while the data cannot leave those disks (PROTOCOL 23.16). */
 uint32_t default_disks_now(struct meta_server *s);

@@ -27,7 +27,7 @@ struct table_plan {
     /* These are for server_promises.c, and mostly from its last plan. */
     struct survival promised, survives;
     uint32_t withheld;
-    bool surveyed, blocked, has_foreign;
+    bool surveyed, blocked;
     bool spills; /* The placement table may use all kinds of disk for now. */
 };
 

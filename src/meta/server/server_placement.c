@@ -273,6 +273,9 @@ void placement_describe(struct meta_server *s, const struct fsm_store *st, struc
                                     .failing = h && h->flags & STORE_DISK_ERROR, .device = node_shared_device(s, st->store)};
     ret->role = role_of(s, st, &ret->alive);
     ret->lost = ret->role == PLACEMENT_OUT && st->state != STORE_REPLACED && st->admin != STORE_DRAIN;
+    ret->awaited = !ret->alive && !ret->failing && st->state != STORE_REPLACED &&
+                   silent_ms(s, st->store) < s->cfg.store_down_ms + s->cfg.rebuild_after_ms;
+    ret->stocked = !h || h->heard_at < s->lead->began || h->chunks;
 }
 
 bool placement_rebuilds(struct meta_server *s, const struct fsm_store *st)
@@ -406,7 +409,7 @@ void placement_tick(struct meta_server *s)
             return;
     }
     table = table_plans_next(s);
-    if (table)
+    if (table && (table->layout || promises_know_layouts(s)))
         plan_make(s, table);
 }
 

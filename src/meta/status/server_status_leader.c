@@ -231,6 +231,7 @@ static void add_nodes(struct meta_server *s, struct meta_status *d)
         d->placement = (struct status_placement){.idle = s->lead->plan_idle, .waiting = s->lead->plan_waiting,
                                                  .stuck = s->lead->plan_stuck, .stalled = s->lead->plan_stalled,
                                                  .withheld = s->lead->plan_withheld,
+                                                 .crowded = fsm_has_table(s->fsm) && layout_is_crowded(s, NULL),
                                                  .spilling = default_disks_now(s) != default_disks(s)};
     first = d->problems.n;
     replacement_problems(s, d);
