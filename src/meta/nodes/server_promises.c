@@ -84,11 +84,11 @@ static void promise_raised(struct meta_server *s, int status TC_UNUSED)
     placement_soon(s);
 }
 
-/* While a node is away, tighter limits may seem cheap only because its capacity is missing. */
+/* While a node is away, tighter limits may seem cheap only because its capacity is missing, and its devices may be unknown. */
 static bool all_nodes_present(const struct placement_task *t)
 {
     for (const struct placement_store *node = t->stores; node < t->stores + t->n_stores; node++) {
-        if (node->lost || (node->role != PLACEMENT_OUT && !node->alive))
+        if (node->lost || (node->role == PLACEMENT_KEEP && !node->foreign))
             return false;
     }
     return true;

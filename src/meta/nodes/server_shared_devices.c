@@ -58,6 +58,21 @@ static void relabel(struct meta_server *s, const struct fsm_store *st, uint64_t 
     }
 }
 
+/* A label in the map stays valid for as long as another node that has it has not reported to this server. */
+static uint64_t inherited_label(struct meta_server *s, const struct fsm_store *st)
+{
+    const struct classes *c = fsm_classes(s->fsm);
+    const uint64_t label = classes_device_of(c, st->store);
+
+    for (uint32_t i = 0; label && i < c->n_kinds; i++) {
+        const struct fsm_store *other = c->kinds[i].device == label ? fsm_store(s->fsm, c->kinds[i].store) : NULL;
+
+        if (other && other != st && sites_shared(site_of(st), site_of(other)) > DOMAIN_MACHINE && !neighbor(s, st, other))
+            return label;
+    }
+    return 0;
+}
+
 void shared_devices_beat(struct meta_server *s, struct meta_store *h, const struct fsm_store *st)
 {
     uint64_t hash = name_hash(h->devices.fast_device, name_hash(st->zone, name_hash(st->endpoint, h->disk)));
@@ -69,7 +84,7 @@ void shared_devices_beat(struct meta_server *s, struct meta_store *h, const stru
     if (hash == h->devices_hash)
         return;
     h->devices_hash = hash;
-    h->shared_device = 0;
+    h->shared_device = inherited_label(s, st);
     work_count(WORK_ITEMS, n / SCANNED_PER_UNIT);
     for (uint32_t i = 0; i < n; i++) {
         struct meta_store *other = neighbor(s, st, &all[i]);
