@@ -335,6 +335,31 @@ START_TEST(status_explains_a_drain_that_keeps_former_replicas)
 }
 END_TEST
 
+/* Every node is a machine of its own, so the crowded zone says nothing about machines and disks. */
+START_TEST(acceptance_gives_up_only_what_is_lacking)
+{
+    struct class_req req = class_command(CLASS_EDIT, "archive", (struct layout_shape){4, 2, DISK_ANY});
+
+    crowd_the_layout(true);
+    AWAIT(reports(PROBLEM_CLASS_CROWDED, ""));
+    req.accepts = 1;
+    OK(cluster_class(scene.c, &req));
+    ck_assert(promised().zones == 0 && promised().machines == 2 && promised().disks == 2);
+}
+END_TEST
+
+START_TEST(unrecorded_promise_is_kept)
+{
+    scene.level = LEVEL_CLASSES;
+    start(2, 2, 4, 4, false);
+    ck_assert(fsm_level(leader_state()) == LEVEL_CLASSES && most_in_a_zone(true) == 1);
+    ck_assert_uint_eq(node_add(), 5);
+    run_ms(RETRIES_MS);
+    ck_assert_uint_eq(most_in_a_zone(true), 1);
+    run(NODE_DRAIN, 4, NOTHING, "the class archive would survive the loss of 1 zone instead of 2");
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -343,6 +368,7 @@ int main(void)
         urgent_round_leaves_out_the_crowding_holder, crowded_stripe_is_not_sealed_later, former_replica_makes_up_for_a_crowded_group,
         promise_grows_with_the_cluster,
         former_replica_of_another_kind_stays, status_explains_a_drain_that_keeps_former_replicas,
+        acceptance_gives_up_only_what_is_lacking, unrecorded_promise_is_kept,
     };
 
     return cases_run("promises", tests, ARRAY_SIZE(tests));

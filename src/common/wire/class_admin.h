@@ -28,7 +28,7 @@ enum class_op {
     F(ino, ino, 6, false) \
     F(boolean, uncompressed, 7, false) \
     F(u64, checked_at, 8, false) /* CLASS_RESUME fails with CHANGED if the pause began after this map epoch, unless that is 0. */ \
-    F(u32, accepts, 9, false)    /* CLASS_EDIT lowers the promises of the class to this number minus 1, unless it is 0. */
+    F(u32, accepts, 9, false)    /* for CLASS_EDIT, as in node_admin_req */
 WIRE_DECLARE(class_req, CLASS_REQ)
 
 #define CMD_CLASS_FIELDS(F, S, L) \
@@ -36,7 +36,8 @@ WIRE_DECLARE(class_req, CLASS_REQ)
     F(u64s, holders, 2, false)    /* the table of a new layout, with k + m nodes for each group */ \
     L(node_kind, kinds, 3, false) /* on which that table is based */ \
     F(u64, paused_at, 4, false)   /* the pause that CLASS_RESUME ends */ \
-    S(survival, promised, 5, false) /* by the new layout */
+    S(survival, promised, 5, false) /* by the new layout */ \
+    L(layout_promise, lowered, 6, false) /* the promises that result from req.accepts */
 WIRE_DECLARE(cmd_class, CMD_CLASS_FIELDS)
 
 #define EMPTY_LAYOUT(F, S, L) \

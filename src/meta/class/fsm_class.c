@@ -138,8 +138,8 @@ void layout_lower_promise(struct fsm *f, uint64_t id, struct survival most)
 {
     const struct layout *l = layout_by_id(f->classes, id);
 
-    if (l && fsm_level(f) >= LEVEL_POSIX && !survival_keeps(most, layout_promised(l)))
-        promise_record(f, layout_change(f, id), survival_min(layout_promised(l), most));
+    if (l && fsm_level(f) >= LEVEL_POSIX)
+        promise_record(f, layout_change(f, id), l->has_promised ? survival_min(l->promised, most) : most);
 }
 
 static void layout_raise_promise(struct fsm *f, const struct layout_promise *p)
@@ -272,10 +272,8 @@ static int class_define(struct fsm *f, uint64_t id, const struct cmd_class *cmd,
 
         c->after_s = cmd->req.after_s;
         c->uncompressed = cmd->req.uncompressed;
-        for (uint32_t i = 0; cmd->req.accepts && i < f->classes->n_layouts; i++) {
-            if (f->classes->layouts[i].class_id == id)
-                layout_lower_promise(f, f->classes->layouts[i].id, survival_uniform(cmd->req.accepts - 1));
-        }
+        for (uint32_t i = 0; i < cmd->lowered.n; i++)
+            layout_lower_promise(f, cmd->lowered.items[i].id, cmd->lowered.items[i].survives);
     }
     kinds_record(f, cmd->kinds.items, cmd->kinds.n);
     return 0;

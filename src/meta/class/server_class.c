@@ -11,6 +11,7 @@
 #include "meta/fsm/fsm_replication.h"
 #include "meta/nodes/server_capacity.h"
 #include "meta/nodes/server_plan_job.h"
+#include "meta/nodes/server_promises.h"
 #include "meta/server/server_internal.h"
 
 /* The command whose layout is being planned. */
@@ -32,12 +33,15 @@ static int command_propose(struct meta_server *s, struct waiter waiter, const st
     struct cmd_class cmd = {.req = *req, .has_req = true, .has_promised = layout != NULL};
     const struct fsm_store *st = fsm_stores(s->fsm, &cmd.kinds.n);
     struct proposal *turn = &s->lead->pg_update;
+    struct layout_promise lowered[LAYOUTS_MAX];
     int r;
 
     if (layout) {
         cmd.holders = (struct wire_u64s){layout->voters, layout->task.pg_count * layout->task.n};
         cmd.promised = layout->plan.promised;
     }
+    cmd.lowered.items = lowered;
+    cmd.lowered.n = promises_accepted(s, req, lowered);
     if (req->op == CLASS_RESUME)
         cmd.paused_at = fsm_classes(s->fsm)->paused_at;
     cmd.kinds.items = tc_calloc(cmd.kinds.n, sizeof(*cmd.kinds.items));
@@ -171,7 +175,7 @@ static int command_start(struct meta_server *s, const struct request *q, bool ne
     uint32_t n;
     int r;
 
-    if (stores_unheard(s) || s->lead->pg_update.in_flight || s->lead->plan_job)
+    if (stores_unheard(s) || s->lead->pg_update.in_flight || s->lead->plan_job || (req->accepts && !layouts_surveyed(s)))
         return -TC_E_AGAIN;
     nodes = candidates(s, req->shape.disks, &n);
     r = nodes_refusal(s, req, new_layout, nodes, n);

@@ -32,7 +32,7 @@ static struct departure_cost cost_of_departure(struct meta_server *s, const stru
     node->lost = node->foreign = false;
     node->alive = l ? node->alive && !node->failing : true; /* Nothing but this check protects replicas from a node that comes back. */
     cost.owed = survival_min(cost.owed, placement_best(&t, seats, members, true));
-    cost.owed = l ? survival_min(cost.owed, layout_promised(l)) : cost.owed;
+    cost.owed = l ? survival_min(cost.owed, t.promised) : cost.owed;
     cost.left = placement_best(&t, seats, members, false);
     free(members);
     free(seats);
@@ -63,18 +63,49 @@ int promises_judge_departure(struct meta_server *s, const struct node_admin_req 
     if (!st || !fsm_has_table(s->fsm) || (req->admin != STORE_DRAIN && req->admin != STORE_REMOVE) ||
         (st->admin == STORE_DRAIN && !req->accepts) || !TC_RULE(DRAINS_KEEP_PROMISE))
         return 0;
-    if (s->lead->layouts.in_flight) /* It may raise a promise. */
+    if (s->lead->layouts.in_flight || (fsm_level(s->fsm) < LEVEL_POSIX && !layouts_surveyed(s))) /* A promise may be about to rise. */
         return -TC_E_AGAIN;
     for (uint32_t i = 0; i <= layout_count(c); i++) {
         const struct layout *l = i ? &c->layouts[i - 1] : NULL;
         const struct departure_cost cost = cost_of_departure(s, l, st->store);
+        const struct survival lowered = survival_max(cost.left, accepted);
 
         if (!survival_keeps(cost.left, survival_min(cost.owed, accepted)))
             return stores_unheard(s) ? -TC_E_AGAIN : -TC_E_QUORUM_LOST;
-        if (l && !survival_keeps(cost.left, cost.owed))
-            promises[out->promises.n++] = layout_promise_of(l, survival_min(cost.left, layout_promised(l)));
+        if (l && !survival_keeps(lowered, promise_in_force(s, l))) /* The node may be keeping former fragments for that promise. */
+            promises[out->promises.n++] = layout_promise_of(l, survival_min(lowered, promise_in_force(s, l)));
     }
     return out->promises.n ? level_ask(s, LEVEL_POSIX) : 0;
+}
+
+/* ---- Class commands ---- */
+
+bool layouts_surveyed(struct meta_server *s)
+{
+    const struct classes *c = fsm_classes(s->fsm);
+
+    for (uint32_t i = 0; i < layout_count(c); i++) {
+        if (!table_plan_of(s, c->layouts[i].id)->surveyed)
+            return false;
+    }
+    return true;
+}
+
+/* An operator who accepts a crowded layout gives up only what it lacks. Otherwise the aim is to use the space of unequal machines. */
+uint32_t promises_accepted(struct meta_server *s, const struct class_req *req, struct layout_promise out[LAYOUTS_MAX])
+{
+    const struct classes *c = fsm_classes(s->fsm);
+    const struct storage_class *class = req->op == CLASS_EDIT && req->accepts ? class_by_name(c, req->name) : NULL;
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; class && i < c->n_layouts; i++) {
+        const struct layout *l = &c->layouts[i];
+        const struct survival spared = layout_is_crowded(s, l) ? table_plan_of(s, l->id)->survives : (struct survival){.disks = l->shape.m};
+
+        if (l->class_id == class->id)
+            out[n++] = layout_promise_of(l, survival_min(promise_in_force(s, l), survival_max(spared, survival_uniform(req->accepts - 1))));
+    }
+    return n;
 }
 
 /* ---- Plans ---- */

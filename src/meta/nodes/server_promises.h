@@ -2,7 +2,7 @@
 /* The leader's part in keeping the promises of the tables (PROTOCOL 6.14): it raises them, and lowers them only on an operator's word. */
 #pragma once
 
-#include "common/wire/classes.h"
+#include "common/wire/class_admin.h"
 #include "meta/feature.h"
 
 struct plan_job;
@@ -13,6 +13,9 @@ struct plan_job;
  */
 TC_MUST_CHECK int promises_judge_departure(struct meta_server *s, const struct node_admin_req *req,
                                            struct layout_promise promises[LAYOUTS_MAX], struct node_admin_req *out);
+/* Lists the promises that a class command lowers, and returns their number. That requires layouts_surveyed(). */
+uint32_t promises_accepted(struct meta_server *s, const struct class_req *req, struct layout_promise out[LAYOUTS_MAX]);
+bool layouts_surveyed(struct meta_server *s);
 /* Records what a plan has found out about its table, and raises the promise of a layout that has come to survive more. */
 void promises_take_plan(struct meta_server *s, const struct plan_job *job);
 /* Whether it is known which disks the placement table may use. If not, it makes the missing plans due, and then that of the table. */

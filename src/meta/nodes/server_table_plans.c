@@ -8,6 +8,11 @@
 #include "meta/nodes/server_capacity.h"
 #include "meta/server/server_internal.h"
 
+struct survival promise_in_force(struct meta_server *s, const struct layout *l)
+{
+    return l->has_promised ? l->promised : survival_max(layout_promised(l), table_plan_of(s, l->id)->survives);
+}
+
 struct placement_task table_task(struct meta_server *s, const struct layout *l, uint32_t disks)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
@@ -16,7 +21,7 @@ struct placement_task table_task(struct meta_server *s, const struct layout *l, 
 
     if (l)
         t = (struct placement_task){.n = shape_width(l->shape), .quorum = l->shape.k, .pgs = l->groups, .pg_count = l->n_groups,
-                                    .parity = l->shape.m, .promised = layout_promised(l), .layout = l->id};
+                                    .parity = l->shape.m, .promised = promise_in_force(s, l), .layout = l->id};
     stores = capacity_stores(s, &t.n_stores);
     layout_restrict(s, stores, t.n_stores, disks, t.n);
     t.stores = l ? vacancies_append(stores, &t.n_stores) : stores;

@@ -31,6 +31,8 @@ struct table_plan {
     bool spills; /* The placement table may use all kinds of disk for now. */
 };
 
+/* The promise that the leader keeps. If none has been recorded, that is what the layout survived at its last plan. */
+struct survival promise_in_force(struct meta_server *s, const struct layout *l);
 /* Describes the layout @l, or the placement table if that is NULL, with its nodes restricted to @disks. The caller frees `stores`. */
 struct placement_task table_task(struct meta_server *s, const struct layout *l, uint32_t disks);
 

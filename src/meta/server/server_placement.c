@@ -373,7 +373,7 @@ static void plan_make(struct meta_server *s, const struct table_plan *table)
     t.spread = !l && abandon_spreads(s);
     t.why = table->why;
     t.former = table->former;
-    t.moving_max = MOVING_MAX;
+    t.moving_max = l && !l->has_promised && !table->surveyed ? 0 : MOVING_MAX; /* Its promise follows from this plan. */
     plan_job_start(s, &t, plan_take);
     free(quorums);
     free((void *)t.stores);

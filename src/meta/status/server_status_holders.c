@@ -25,7 +25,7 @@ static char *add_layout(struct meta_server *s, struct meta_status *d, const stru
 
     *out = (struct status_layout){.id = l->id, .name = owner ? owner->name : NULL, .k = l->shape.k, .m = l->shape.m,
                                   .disks = restriction(l->shape.disks), .closed = l->closed,
-                                  .promised = survival_to_status(layout_promised(l))};
+                                  .promised = survival_to_status(plan ? promise_in_force(s, l) : layout_promised(l))};
     if (plan && plan->surveyed)
         out->survives = survival_to_status(plan->survives);
     *STATUS_APPEND(&d->pool, d->holder_sets.tables) = text;
