@@ -72,7 +72,7 @@ static char *table_needs(const struct meta_status *leader, const struct departur
 /* ---- Promises ---- */
 
 /* The nodes of a server that leaves are also counted by their host if they have no zone. The caller frees the array. */
-static struct domains *label_nodes(const struct meta_status *leader, const struct departure *d)
+static struct domains *label_nodes(const struct meta_status *leader, const struct departure *d, bool merged)
 {
     struct site *sites = tc_calloc(leader->nodes.n + 1, sizeof(*sites));
     struct domains *labels = tc_calloc(leader->nodes.n + 1, sizeof(*labels));
@@ -82,6 +82,8 @@ static struct domains *label_nodes(const struct meta_status *leader, const struc
         const struct status_node *n = &leader->nodes.items[i];
 
         sites[i] = (struct site){*n->zone || !d->spread ? n->zone : report_host(n->endpoint, hosts[i]), n->endpoint, n->shared_device};
+        if (merged && d->leaves(n, d->arg))
+            sites[i].device = UINT64_MAX;
     }
     domains_find(sites, (uint32_t)leader->nodes.n, labels);
     free(sites);
@@ -89,11 +91,13 @@ static struct domains *label_nodes(const struct meta_status *leader, const struc
     return labels;
 }
 
-/* The most that the table can survive before or @after the departure. */
+enum change { UNCHANGED, DEPARTED, MERGED };
+
+/* The most that the table can survive after the @change to the nodes of @d. */
 static struct survival best_case(const struct meta_status *leader, const struct departure *d, const struct status_layout *l,
-                                 const char *table, bool after)
+                                 const char *table, enum change change)
 {
-    struct domains *labels = label_nodes(leader, d);
+    struct domains *labels = label_nodes(leader, d, change == MERGED);
     struct survival best;
     uint32_t count = 0;
 
@@ -101,7 +105,7 @@ static struct survival best_case(const struct meta_status *leader, const struct 
         const struct status_node *n = &leader->nodes.items[i];
         const bool leaves = d->leaves(n, d->arg), stays = d->spread ? remains(n, d, "") : !leaves && n->admin != ADMIN_DRAIN;
 
-        if ((stays || (leaves && !after)) && (fits(n, l->disks) || is_member(leader, n, l, table)))
+        if ((stays || (leaves && change != DEPARTED)) && (fits(n, l->disks) || is_member(leader, n, l, table)))
             labels[count++] = labels[i];
     }
     best = survival_best(labels, count, l->k + l->m, l->k);
@@ -111,9 +115,9 @@ static struct survival best_case(const struct meta_status *leader, const struct 
 }
 
 static void weigh_table(const struct meta_status *leader, const struct departure *d, const struct status_layout *l, const char *table,
-                        struct weakening *worst)
+                        enum change change, struct weakening *worst)
 {
-    const struct survival before = best_case(leader, d, l, table, false), after = best_case(leader, d, l, table, true);
+    const struct survival before = best_case(leader, d, l, table, UNCHANGED), after = best_case(leader, d, l, table, change);
     const struct survival promised = !table ? before : l->promised.present ? survival_from_status(&l->promised) : survival_uniform(1);
     const struct survival owed = survival_min(before, promised);
     const enum domain_level level = survival_shortfall(after, survival_min(owed, survival_uniform(d->accepts - 1)));
@@ -134,7 +138,7 @@ static struct status_layout replicas_of(const struct meta_status *leader)
     return (struct status_layout){.name = CLASS_DEFAULT_NAME, .k = 1, .m = leader->n - 1, .disks = leader->default_disks};
 }
 
-struct weakening class_weakening(const struct meta_status *leader, const struct departure *d)
+static struct weakening weigh_tables(const struct meta_status *leader, const struct departure *d, enum change change)
 {
     const struct status_layout replicas = replicas_of(leader);
     struct weakening worst = {0};
@@ -143,10 +147,20 @@ struct weakening class_weakening(const struct meta_status *leader, const struct 
         return worst;
     for (size_t i = 0; i < leader->layouts.n; i++) {
         if (*leader->holder_sets.tables.items[i]) /* Only then has its code been checked. */
-            weigh_table(leader, d, &leader->layouts.items[i], leader->holder_sets.tables.items[i], &worst);
+            weigh_table(leader, d, &leader->layouts.items[i], leader->holder_sets.tables.items[i], change, &worst);
     }
-    weigh_table(leader, d, &replicas, NULL, &worst);
+    weigh_table(leader, d, &replicas, NULL, change, &worst);
     return worst;
+}
+
+struct weakening class_weakening(const struct meta_status *leader, const struct departure *d)
+{
+    return weigh_tables(leader, d, DEPARTED);
+}
+
+struct weakening class_weakening_by_device(const struct meta_status *leader, const struct departure *d)
+{
+    return weigh_tables(leader, d, MERGED);
 }
 
 /* ---- Space ---- */

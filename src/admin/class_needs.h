@@ -19,6 +19,8 @@ struct weakening {
 /* Finds the table that would survive least among those that would break their promise. The text is NULL if there is none. */
 struct weakening class_weakening(const struct meta_status *leader, const struct departure *d);
 
+/* The same if the nodes that @d selects stayed, but came to share one device. */
+struct weakening class_weakening_by_device(const struct meta_status *leader, const struct departure *d);
 /* Counts the remaining nodes with @disks, which is empty for any kind, that can take data at once. */
 uint32_t class_takers(const struct meta_status *leader, const struct departure *d, const char *disks);
 /* Returns a clause such as "the class archive needs 6 hdd nodes, and only 5 would remain", which the caller frees, or NULL. */

@@ -214,6 +214,22 @@ int class_machines_survived(const struct meta_status *leader, const char *name)
     return survived == INT_MAX ? -1 : MAX(survived, 0);
 }
 
+bool class_zones_hide_a_machine(const struct meta_status *leader)
+{
+    struct topology t;
+    bool hidden = false;
+
+    topology_init(&t, leader, NULL, UINT64_MAX);
+    for (const struct daemon *d = t.daemons + t.n_servers; d < t.daemons + t.n_daemons; d++) {
+        for (const struct daemon *other = t.daemons + t.n_servers; other < d; other++)
+            hidden = hidden || (other->first_on_machine == d->first_on_machine && !other->drained && !d->drained &&
+                                (!*d->node->zone || strcmp(d->node->zone, other->node->zone) != 0));
+    }
+    hidden = hidden && !topology_on_one_machine(&t, t.n_servers, t.n_daemons);
+    topology_fini(&t);
+    return hidden;
+}
+
 bool class_copies_help(const struct meta_status *leader, uint32_t m, const char *disks)
 {
     return 1 + m < leader->n || strcmp(disks, leader->default_disks) != 0;

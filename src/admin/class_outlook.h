@@ -39,6 +39,9 @@ const struct class_outlook *class_suggest(const struct class_outlook outlooks[CL
 /* How many machines the stripes and stubs of a class can lose besides the nodes that are down or may lack data, or -1 if unknown. */
 int class_machines_survived(const struct meta_status *leader, const char *name);
 
+/* Whether some of several machines has two storage nodes that the planner does not keep apart, because their zones differ or are empty. */
+bool class_zones_hide_a_machine(const struct meta_status *leader);
+
 /* Whether 1 + @m whole copies on @disks, which is empty for any kind, save space or have other disks than the class default. */
 bool class_copies_help(const struct meta_status *leader, uint32_t m, const char *disks);
 

@@ -59,8 +59,9 @@ static void check_promise(struct report *r, const struct status_layout *l, bool 
     if (!l->survives.present || level == DOMAIN_LEVELS || !*l->name || (l->closed && l->has.stored && !l->stored))
         return;
     p = problem_add(r, PROBLEM_CLASS_CROWDED, 0, "%sthe class %s survives the loss of %u %s%s instead of %u, because too many fragments "
-                    "share one; until they are spread, data keeps its replicas and drains wait", l->closed ? "the earlier code of " : "",
-                    l->name, survived, domain_level_name(level), plural(survived), survival_level(promised, level));
+                    "share one%s; until they are spread, data keeps its replicas and drains wait",
+                    l->closed ? "the earlier code of " : "", l->name, survived, domain_level_name(level), plural(survived),
+                    survival_level(promised, level), level == DOMAIN_DISK ? ", or one fast device" : "");
     if (r->leader->holder_groups.moving && !down)
         p->cure = "no action is needed while its holder groups are moving; do not stop any machine until then";
     else
@@ -79,6 +80,9 @@ void report_classes(struct report *r)
         problem_add(r, PROBLEM_DELETIONS_PAUSED, 0, "storage classes free no space of overwritten or moved data, because a restore or "
                     "recovery has paused that")
             ->cure = down ? "start or remove the storage nodes that are down, " CURE_CLASS_RESUME : CURE_CLASS_RESUME;
+    if (leader->layouts.n && class_zones_hide_a_machine(leader))
+        problem_add(r, PROBLEM_ZONES_MISSING, 0, "storage classes may put too many fragments on one machine, because its storage nodes "
+                    "are not in one zone");
     STATUS_FOREACH(l, leader->layouts)
         check_promise(r, l, down);
     STATUS_FOREACH(c, leader->classes) {

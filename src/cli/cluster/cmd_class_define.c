@@ -73,6 +73,8 @@ static void print_outlook(const struct class_outlook *o, const struct meta_statu
         printf("Files can become unavailable when one machine is down");
     printf("%s.\n", o->machines_down < o->machines.survived ? ", because they also need a quorum of replicas and of metadata servers" : "");
     print_warnings(o);
+    if (class_zones_hide_a_machine(leader))
+        printf("Warning: these figures can fall unless you give the storage nodes of each machine the same zone.\n");
     if (o->shape.k == 1 && !class_copies_help(leader, o->shape.m, o->shape.disks == DISK_ANY ? "" : disk_kind_name(o->shape.disks)))
         printf("Note: " CLASS_MOVES_NO_REPLICAS ".\n");
     STATUS_FOREACH(n, leader->nodes) {

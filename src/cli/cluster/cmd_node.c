@@ -76,11 +76,15 @@ static int list(struct context *c)
 
 /* ---- a word to the leader -------------------------------------------------------------------------- */
 
+static uint32_t accepted(const struct context *c)
+{
+    return cli_given(c->cli, "survive") ? (uint32_t)survive + 1 : 0;
+}
+
 /* Returns an exit status; what there is to say is said. @p: what goes on already, or NULL. */
 static int say(struct node_cmd *c, enum node_action verb, const struct node_progress *p)
 {
-    const uint32_t accepts = cli_given(c->x->cli, "survive") ? (uint32_t)survive + 1 : 0;
-    struct node_admin_result said = node_admin_accept(c->x->f, &c->x->members, c->node, verb, accepts);
+    struct node_admin_result said = node_admin_accept(c->x->f, &c->x->members, c->node, verb, accepted(c->x));
 
     c->error = said.error;
     cli_keep(said.text);
@@ -246,6 +250,7 @@ static int move_journal(struct context *c)
 {
     setup.fast_option = strcmp(c->cli->args[1], "none") == 0 ? NULL : c->cli->args[1];
     fast.node = c->daemon.id;
+    fast.accepts = accepted(c);
     return tell(&(struct node_cmd){.x = c, .node = fast.node}, node_fast(c, &setup, &fast));
 }
 
@@ -277,7 +282,7 @@ static const struct subcommand subcommands[] = {
     {"kind", "NODE ssd|hdd", "override the kind of disk that a node has detected", .needs = NEEDS_CLUSTER, .changes = true,
      .run = set_kind},
     {"fast", "NODE DIR|none", "on the node's server, move its journal and index to DIR on an SSD, or back",
-     "rebuild force dry-run allow-system-disk allow-hidden-dir no-systemd state", .needs = NEEDS_FILES, .changes = true,
+     "rebuild force survive dry-run allow-system-disk allow-hidden-dir no-systemd state", .needs = NEEDS_FILES, .changes = true,
      .on_server = true, .run = move_journal},
     {0},
 };

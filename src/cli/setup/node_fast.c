@@ -9,8 +9,11 @@
  * The node itself moves the files when it starts (storage/server/device_pair.h), so an interruption of this command cannot harm them.
  */
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdio.h>
+#include <sys/stat.h>
 
+#include "admin/class_needs.h"
 #include "cli/setup/join.h"
 #include "common/store/space_reserve.h"
 #include "storage/server/disk_info.h"
@@ -22,6 +25,7 @@
 struct move {
     struct setup *s;
     const struct node_fast *asked;
+    struct config *config;
     const struct config_node *node;
     struct tool_members *members;
     struct disk_fast state;
@@ -93,6 +97,45 @@ static int check_target(const struct move *m)
     return m->asked->rebuild ? 0 : setup_fast_space(m->s, m->node->data, bytes + 2 * SPACE_RESERVE_MAX);
 }
 
+/* The filesystem on which @path is, or would be created. */
+static dev_t filesystem_of(const char *path)
+{
+    char *copy = tc_strdup(path), *at = copy;
+    struct stat st = {0};
+
+    while (stat(at, &st) < 0 && strlen(at) > 1)
+        at = dirname(at);
+    free(copy);
+    return st.st_dev;
+}
+
+/* Whether the node will keep files on the filesystem of the new fast device. */
+static bool will_share(const struct status_node *n, const void *arg)
+{
+    const struct move *m = arg;
+    const struct config_node *other = config_storage(m->config, n->node);
+    const dev_t fast = filesystem_of(m->s->fast);
+
+    if (!other || !setup_endpoint_here(other->endpoint))
+        return false;
+    return other == m->node || filesystem_of(other->data) == fast || (other->fast && filesystem_of(other->fast) == fast);
+}
+
+static int check_promises(const struct move *m)
+{
+    const struct departure sharing = {.leaves = will_share, .arg = m, .accepts = m->asked->accepts};
+    struct meta_status leader = {0};
+    struct weakening w = {0};
+
+    if (m->s->fast[0] && !m->asked->rebuild && leader_fetch(m->s->f, m->members, NULL, &leader))
+        w = class_weakening_by_device(&leader, &sharing);
+    status_fini(&leader);
+    if (!w.text)
+        return 0;
+    return cli_fail(m->s->cli, FAIL_REFUSED, "storage nodes that share a device fail together, so %s" UNCHANGED ". Use another device, or "
+                    "add --survive=%u and then follow the advice of `tercet status`", cli_keep(w.text), w.survived);
+}
+
 static int check(struct move *m)
 {
     const struct cli *cli = m->s->cli;
@@ -102,7 +145,7 @@ static int check(struct move *m)
                         m->state.problem);
     if (m->asked->rebuild && !m->state.problem[0] && (!m->state.home.dir[0] || is_up(m, 0, true)) && m->state.admitted)
         return cli_fail(cli, FAIL_REFUSED, "storage node %" PRIu32 " has not lost a fast device" UNCHANGED ". Omit --rebuild", m->node->id);
-    if (check_target(m) != 0)
+    if (check_target(m) != 0 || check_promises(m) != 0)
         return CLI_FAILED;
     return m->asked->rebuild || (!m->asked->force && is_running(m)) ? check_dispensable(m) : 0;
 }
@@ -218,6 +261,7 @@ int node_fast(struct context *c, struct setup *s, const struct node_fast *asked)
         return cli_fail(s->cli, FAIL_CONFIG, "%s. Run this command on the node's own server", err);
     for (uint32_t i = 0; i < config->n_metas; i++)
         tool_members_add(m.members, config->metas[i].id, config->metas[i].endpoint);
+    m.config = config;
     m.node = config_storage(config, asked->node);
     if (m.node && setup_endpoint_here(m.node->endpoint))
         return run(&m);

@@ -147,6 +147,7 @@ int setup_fast_configure(const struct setup *s, char **text, uint32_t node, cons
 
 struct node_fast {
     uint32_t node;
+    uint32_t accepts; /* as in node_admin_req */
     bool force, rebuild;
 };
 int node_fast(struct context *c, struct setup *s, const struct node_fast *asked); /* moves the journal and index to s->fast_option */

@@ -145,6 +145,8 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
       CURE_WITHHELD ". Otherwise undo the change with `tercet node drain N --cancel` or `tercet node kind`") \
     P(PROBLEM_REPLICAS_SPILLED, "replicas_spilled", CLUSTER, WARNING, \
       "start or replace the storage nodes that are down; the replicas then move back, and the space is freed") \
+    P(PROBLEM_ZONES_MISSING, "zones_missing", CLUSTER, WARNING, \
+      "give the storage nodes of each server the same `zone` in the configuration, and restart them one at a time") \
     P(PROBLEM_DELETIONS_PAUSED, "deletions_paused", CLUSTER, WARNING, CURE_CLASS_RESUME) \
     P(PROBLEM_MIGRATION_STALLED, "migration_stalled", CLUSTER, WARNING, NULL) \
     P(PROBLEM_STRIPES_UNREADABLE, "stripes_unreadable", CLUSTER, ERROR, \
