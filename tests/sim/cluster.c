@@ -16,6 +16,7 @@
 #include "common/base/log.h"
 #include "sim/actor.h"
 #include "sim/excuses.h"
+#include "sim/hardware.h"
 #include "sim/keyring.h"
 #include "sim/nemesis.h"
 
@@ -282,7 +283,10 @@ void store_boot(struct store *s)
         if (c->members[i].in)
             metas[cfg.n_metas++] = c->members[i].endpoint;
     cfg.zone = s->zone[0] ? s->zone : NULL;
+    cfg.devices = s->devices.n_disks ? &s->devices : NULL;
     cfg.disk_kind = s->disk_kind;
+    if (c->opt.eager_merges)
+        cfg.memory.pending = 64 << 10;
     cfg.tiny_stripes = c->opt.tiny_stripes;
     s->fatal = false;
     env = server_env(c, s->node, cfg.dir, s->disk_bytes);
@@ -556,6 +560,7 @@ struct store *store_new(struct cluster *c)
     snprintf(s->endpoint, sizeof s->endpoint, "tcp://%s:7201", host);
     if (c->opt.zones)
         s->zone[0] = (char)('a' + i % c->opt.zones);
+    hardware_install(s);
     keyring_server(c, s->node);
     return s;
 }

@@ -8,12 +8,19 @@
 
 #include "client/client.h"
 #include "common/env/env.h"
+#include "common/wire/devices.h"
 #include "meta/server/server.h"
 #include "sim/rules.h"
 #include "sim/sim.h"
 #include "storage/server/server.h"
 
 enum { METAS_MAX = 5, SPARES_MAX = 2, MEMBERS_MAX = METAS_MAX + SPARES_MAX, STORES_MAX = 32, CLIENTS_MAX = 6, ACTORS_MAX = 128 };
+
+struct node_hardware { /* of a storage node (hardware.h) */
+    uint8_t zone, machine; /* from 1; 0: it has one of its own */
+    bool shares;           /* a device, with the other such nodes of its machine */
+    uint8_t size;          /* of its disk, in relation to the others; 0: all are equal */
+};
 
 struct cluster_options {
     uint64_t seed;
@@ -22,6 +29,7 @@ struct cluster_options {
     unsigned n, w, r, pg_count;
     uint64_t sweep_ms;    /* of the metadata servers; 0: their default */
     unsigned zones;       /* storage nodes are dealt into so many; 0: each is its own */
+    struct node_hardware hardware[STORES_MAX];
     uint64_t duration_ns; /* of the work under faults */
     uint64_t settle_ns;   /* bound for everything to end and agree afterwards */
     uint64_t ttl_ms;      /* of sessions */
@@ -52,6 +60,7 @@ struct cluster_options {
     uint64_t wait_ms;      /* of clients, for servers; 0: for ever */
     uint32_t level;        /* the highest feature level that metadata servers know when they start; 0: the newest */
     bool tiny_stripes;     /* as in struct storage_config */
+    bool eager_merges;     /* Storage nodes have so little memory that they write their index, and so find idle data, early. */
     bool relaxed;          /* Actors pause ten times as long between their turns. */
     bool verbose;
     bool messages; /* print them all */
@@ -82,6 +91,7 @@ struct store {
     char endpoint[64];
     bool fatal; /* it asked to be closed */
     char zone[8];
+    struct node_devices devices; /* that it reports, if there are any disks */
     uint32_t disk_kind;  /* enum disk_kind: what it detects when it starts; its directory keeps the first one that is known */
     uint64_t disk_bytes; /* with FAULT_FULL */
     bool not_needed; /* and said that its files may go */
@@ -170,6 +180,7 @@ struct cluster {
     unsigned restores; /* of the metadata, so far (restore.h) */
     void (*index_opened)(struct kv *kv); /* is called for each database that a storage node opens, or NULL */
     struct stripe_oracle *stripes;       /* stripe_oracle.h, or NULL */
+    struct protection *protection;       /* protection.h, or NULL */
     void (*after_event)(struct cluster *c, struct sim_node *ran); /* is called by check_clients(), or NULL */
 };
 

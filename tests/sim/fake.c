@@ -806,6 +806,11 @@ struct fsm *meta_server_fsm(struct meta_server *s TC_UNUSED)
     return NULL;
 }
 
+struct groups fsm_groups(const struct fsm *f TC_UNUSED)
+{
+    return (struct groups){0};
+}
+
 int fsm_lock_look(struct fsm *f TC_UNUSED, const struct lock_req *req TC_UNUSED, struct lock_res *ret, uint64_t *ret_session)
 {
     *ret = (struct lock_res){0};

@@ -9,7 +9,7 @@ sim_dep = declare_dependency(link_with: sim_lib, include_directories: tests_inc,
 cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster.c', 'command_line.c', 'damage.c', 'guests.c', 'keyring.c', 'lockers.c',
   'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'nemesis_mounts.c',
   'changes.c', 'excuses.c', 'nemesis_evict.c',
-  'nemesis_classes.c',
+  'hardware.c', 'nemesis_classes.c', 'nemesis_machine.c',
   'nemesis_sync.c', 'kernel.c', 'nemesis_host.c', 'nemesis_move.c', 'nemesis_replicas.c', 'operator.c', 'registers.c', 'restore.c',
   'rules.c', 'workload_scans.c', 'workload_snapshots.c', 'workload_trash.c', 'workload_walks.c', 'turns.c', 'workload.c')
 cluster_lib = static_library('tc_cluster', cluster_sources, include_directories: tests_inc,

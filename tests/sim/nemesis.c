@@ -28,6 +28,7 @@ struct nemesis *nemesis_new(struct cluster *c)
     n->classes_rng = sim_stream(c->opt.seed, 0xc1a5, 0);
     n->evict.rng = sim_stream(c->opt.seed, 0xfa17, 0);
     n->host.rng = sim_stream(c->opt.seed, 0xfa10, 0);
+    n->machine.rng = sim_stream(c->opt.seed, 0xfa18, 0);
     n->hurt.data = (c->opt.faults & FAULT_ROT) || sim_below(&n->hurt.rng, 2);
     n->n_nodes = c->opt.n_meta + c->opt.n_store + c->opt.n_client + (c->n_members - c->opt.n_meta);
     if (c->opt.faults & FAULT_DAMAGE) {
@@ -434,6 +435,7 @@ static void nemesis_tick(void *arg)
     cut_tick(n);
     full_tick(n);
     host_tick(n);
+    machine_tick(n);
     evict_tick(n);
     move_tick(n);
     replicas_tick(n);

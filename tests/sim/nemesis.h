@@ -33,6 +33,8 @@ enum fault {
     FAULT_HOST = 1 << 23,       /* a client dies together with the only storage node that has its last writes */
     FAULT_EVICT = 1 << 24,      /* a working client is evicted, and later mounted again */
     FAULT_CLASSES = 1 << 25,    /* storage classes are added, recoded and removed */
+    FAULT_MACHINE = 1 << 26,    /* the storage nodes of a disk, machine or zone fail together, and may return empty */
+    FAULT_TIGHT = 1 << 27,      /* other programs leave little free space on one machine */
     FAULTS_DRAWN = 12,
     FAULT_ALL = (1 << FAULTS_DRAWN) - 1,
 };

@@ -4,6 +4,7 @@
  * the faults in fragments and the final check.
  */
 #include "sim/classes.h"
+#include "sim/hardware.h"
 #include "sim/nemesis_int.h"
 
 static const char *const names[] = {"archive", "bulk", CLASS_DEFAULT_NAME};
@@ -13,14 +14,21 @@ static bool can_have_classes(const struct cluster *c)
     return (c->opt.faults & FAULT_CLASSES) && c->opt.n >= 2 && c->opt.n_store >= c->opt.n;
 }
 
+/* The operator confirms no loss of protection, and so asks only for codes that the hardware can spread, but often for the widest. */
 static struct class_req draw_command(struct nemesis *n, enum class_op op, const char *name)
 {
     struct class_req req = class_command(op, name, (struct layout_shape){0});
     struct sim_rng *rng = &n->classes_rng;
     struct cluster *c = n->c;
+    uint32_t widest;
 
     req.shape.m = 1 + (uint32_t)sim_below(rng, c->opt.n - 1);
-    req.shape.k = 1 + (uint32_t)sim_below(rng, MIN(c->opt.n_store, (unsigned)PG_VOTERS_MAX) - req.shape.m);
+    while (req.shape.m > 1 && hardware_widest_code(c, req.shape.m) <= req.shape.m)
+        req.shape.m--;
+    widest = MIN(hardware_widest_code(c, req.shape.m), (unsigned)PG_VOTERS_MAX) - req.shape.m;
+    req.shape.k = 1 + (uint32_t)sim_below(rng, widest);
+    if (c->opt.hardware[0].machine && sim_below(rng, 2))
+        req.shape.k = widest;
     req.after_s = sim_below(rng, 4) == 0;
     req.uncompressed = sim_below(rng, 3) == 0;
     req.into = wire_str_of(names[sim_below(rng, ARRAY_SIZE(names))]);

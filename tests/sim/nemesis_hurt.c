@@ -175,6 +175,6 @@ void hurt_tick(struct nemesis *n)
         return;
     if (sim_below(&h->rng, 2) && !h->member)
         hurt_member(n);
-    else if (c->opt.n_store > c->opt.w && !h->store)
+    else if (c->opt.n_store && c->opt.n > c->opt.r && !h->store)
         hurt_store(n);
 }

@@ -76,6 +76,13 @@ struct evict { /* nemesis_evict.c */
     uint64_t remount_at;      /* 0: the command has not returned yet */
 };
 
+struct machine { /* nemesis_machine.c */
+    struct sim_rng rng;
+    uint64_t back_at; /* of the nodes that have failed last */
+    bool erased;
+    uint32_t tight; /* the storage nodes that have little free space, as bits */
+};
+
 struct nemesis {
     struct cluster *c;
     struct sim_rng rng, move_rng, rot_rng, replicas_rng, classes_rng;
@@ -88,6 +95,7 @@ struct nemesis {
     struct mounts mounts;
     struct host host;
     struct evict evict;
+    struct machine machine;
     struct replication replicas; /* what the operator asks for */
     uint64_t archive;            /* a directory that gets classes of its own, or 0 */
     bool (*can_lose)(struct store *s, const char *path, const struct store *doomed); /* stripe_faults.h; NULL without classes */
@@ -115,6 +123,7 @@ void hurt_on_log(void *n, const char *line);
 bool hurt_idle(const struct nemesis *n); /* no member is damaged */
 void nemesis_members_tick(struct nemesis *n);
 bool members_idle(const struct nemesis *n);
+void machine_tick(struct nemesis *n);
 void mounts_tick(struct nemesis *n);
 void move_tick(struct nemesis *n);
 void nodes_tick(struct nemesis *n);

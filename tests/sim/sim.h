@@ -54,6 +54,8 @@ void sim_at(struct sim *s, uint64_t at, void (*fn)(void *arg), void *arg);
 struct sim_node *sim_node_new(struct sim *s, const char *host);
 /* The host is another from now on: no node may have it, and this one must not live. */
 void sim_node_set_host(struct sim_node *n, const char *host);
+/* Messages for exactly @endpoint go to @n too, so that several nodes can share a host. The string is borrowed. */
+void sim_node_set_endpoint(struct sim_node *n, const char *endpoint);
 /* For @n, env_is_local() reports the endpoints of @other as being on the same machine. The two still fail separately. */
 void sim_node_place_beside(struct sim_node *n, struct sim_node *other);
 struct env *sim_node_boot(struct sim_node *n); /* must not live */

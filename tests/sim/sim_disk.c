@@ -204,6 +204,11 @@ void sim_disk_others_take(struct sim_disk *d, uint64_t bytes)
     d->used += bytes;
 }
 
+uint64_t sim_disk_size(const struct sim_disk *d)
+{
+    return d->limit ? d->limit : UINT64_C(1) << 40;
+}
+
 void sim_disk_set_limit(struct sim_disk *d, uint64_t bytes)
 {
     d->limit = bytes;
@@ -965,7 +970,7 @@ static int sim_measure(struct vfs *v, const char *path TC_UNUSED, struct vfs_dis
 {
     struct sim_disk *d = disk_of(v);
 
-    ret->total = d->limit ? d->limit : UINT64_C(1) << 40;
+    ret->total = sim_disk_size(d);
     ret->free = ret->total > d->used ? ret->total - d->used : 0;
     ret->files_free = sim_disk_inodes_free(d);
     ret->few_files = vfs_disk_room(ret) < ret->free;

@@ -90,6 +90,7 @@ uint64_t sim_disk_ops(const struct sim_disk *d);  /* mutating operations so far 
 uint64_t sim_disk_flushes(const struct sim_disk *d); /* syncs that followed a write, and so had to flush the drive's cache */
 uint64_t sim_disk_cost(struct sim_disk *d);       /* simulated ns of work since the last call */
 uint64_t sim_disk_waited(struct sim_disk *d);     /* and of sim_disk_slow() */
+uint64_t sim_disk_size(const struct sim_disk *d); /* bytes, as it reports them */
 uint64_t sim_disk_used(const struct sim_disk *d); /* bytes */
 uint64_t sim_disk_file_used(struct sim_disk *d, const char *path); /* bytes, without its holes */
 uint64_t sim_disk_file_size(struct sim_disk *d, const char *path); /* 0 if it does not exist */

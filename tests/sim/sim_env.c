@@ -294,6 +294,8 @@ static bool sim_is_local(struct env *e, const char *endpoint)
     char host[HOST_MAX_BYTES];
     const char *port;
 
+    if (other && other->endpoint)
+        return endpoint_same_host(endpoint, other->endpoint);
     return other && endpoint_split(endpoint, host, &port) == 0 && strcmp(host, other->host) == 0;
 }
 
@@ -510,6 +512,11 @@ struct sim_node *sim_node_new(struct sim *s, const char *host)
 void sim_node_place_beside(struct sim_node *n, struct sim_node *other)
 {
     n->beside = other;
+}
+
+void sim_node_set_endpoint(struct sim_node *n, const char *endpoint)
+{
+    n->endpoint = endpoint;
 }
 
 void sim_node_set_host(struct sim_node *n, const char *host)

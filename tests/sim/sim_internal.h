@@ -47,6 +47,7 @@ struct sim_node {
     uint32_t index;
     uint64_t events; /* that it has run */
     char *host;
+    const char *endpoint;    /* see sim_node_set_endpoint(), or NULL */
     struct sim_node *beside; /* see sim_node_place_beside() */
     struct sim_disk *disk;  /* one of ... */
     struct sim_disk *own, *below; /* ... its own, and what is below the mount point (NULL: nothing was ever there) */

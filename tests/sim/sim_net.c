@@ -203,7 +203,7 @@ void sim_doubt(struct net_port *base)
 
 /* ---- messages ------------------------------------------------------------------------------------- */
 
-/* Which node listens on @endpoint, alive or not: by its host. */
+/* Which node listens on @endpoint, alive or not: by its host, or by the endpoint that it was given. */
 static struct sim_node *node_of_endpoint(struct sim *s, const char *endpoint)
 {
     const char *host = strstr(endpoint, "://");
@@ -213,6 +213,9 @@ static struct sim_node *node_of_endpoint(struct sim *s, const char *endpoint)
     n = strcspn(host, ":");
     for (uint32_t i = 0; i < s->n_nodes; i++)
         if (s->nodes[i]->host[0] == host[0] && strncmp(s->nodes[i]->host, host, n) == 0 && !s->nodes[i]->host[n])
+            return s->nodes[i];
+    for (uint32_t i = 0; i < s->n_nodes; i++)
+        if (s->nodes[i]->endpoint && strcmp(s->nodes[i]->endpoint, endpoint) == 0)
             return s->nodes[i];
     return NULL;
 }
