@@ -23,7 +23,7 @@ struct look {
     struct chunk_key key;
     char live_path[PATH_BYTES]; /* the file of generation 0, which may still have the bytes of older ones; empty if there is none */
     probe_block_fn *fn;
-    probe_version_fn *version_fn; /* instead */
+    probe_version_fn *version_fn;
     void *arg;
 };
 
@@ -180,6 +180,11 @@ bool probe_blocks(struct store *s, struct probe_chunk chunk, probe_block_fn *fn,
 bool probe_versions(struct store *s, struct probe_chunk chunk, probe_version_fn *fn, void *arg)
 {
     return report_chunk((struct look){.store = s, .key = key_of(s, chunk, 0), .version_fn = fn, .arg = arg});
+}
+
+void probe_entries(struct store *s, struct probe_chunk chunk, probe_version_fn *version_fn, probe_block_fn *fn, void *arg)
+{
+    (void)report_chunk((struct look){.store = s, .key = key_of(s, chunk, 0), .fn = fn, .version_fn = version_fn, .arg = arg});
 }
 
 void probe_chunks(struct store *s, void (*fn)(void *arg, struct probe_chunk chunk), void *arg)

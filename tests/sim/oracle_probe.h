@@ -38,6 +38,8 @@ bool probe_blocks(struct store *s, struct probe_chunk chunk, probe_block_fn *fn,
 struct block;
 typedef void probe_version_fn(void *arg, uint32_t block, const struct block *entry);
 bool probe_versions(struct store *s, struct probe_chunk chunk, probe_version_fn *fn, void *arg);
+/* Does the work of both functions in one pass. */
+void probe_entries(struct store *s, struct probe_chunk chunk, probe_version_fn *version_fn, probe_block_fn *fn, void *arg);
 /* Calls @fn at least once for each chunk of the node. */
 void probe_chunks(struct store *s, void (*fn)(void *arg, struct probe_chunk chunk), void *arg);
 /* Calls @fn for each generation of each chunk in the node's memory, with a number that changes whenever its index entry does. */

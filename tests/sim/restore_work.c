@@ -473,7 +473,7 @@ void restore_work_run(struct cluster *c, struct nemesis *n)
         actors_start(&r, verifier, 1);
         actors_await(&r, "while verifying");
     }
-    if (c->stripes && !c->failed) /* Until then, the nodes keep the fragments of files that the restore has lost. */
+    if ((c->opt.faults & FAULT_CLASSES) && !c->failed) /* Until then, the nodes keep the fragments of files that the restore has lost. */
         restore_accept(r.restorer);
     restore_point_fini(&r.dump);
     restorer_free(r.restorer);

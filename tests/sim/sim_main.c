@@ -26,6 +26,8 @@
 #include "sim/coverage.h"
 #include "sim/keyring.h"
 #include "sim/nemesis.h"
+#include "sim/observer.h"
+#include "sim/protection.h"
 #include "sim/restore_work.h"
 #include "sim/sim_options.h"
 #include "sim/stripe_oracle.h"
@@ -33,6 +35,9 @@
 #include "sim/workload.h"
 #include "sim/workload_outages.h"
 #include "sim/workload_quota.h"
+
+/* With only these faults, a deletion follows its confirmations within a fraction of a second. */
+#define PROMPT_FAULTS (FAULT_CLASSES | FAULT_ROT | FAULT_KILL_CLIENT | FAULT_CLOCK | FAULT_CUT)
 
 static struct cluster_options opt;
 
@@ -104,6 +109,11 @@ static struct member *member_in(struct cluster *c, unsigned i)
     return m;
 }
 
+static bool can_spare_a_node(void)
+{
+    return opt.n_store && opt.n > MAX(opt.w, opt.r);
+}
+
 static void verify_without_store(struct cluster *c, struct workload *w, unsigned i)
 {
     stripe_work_await_spare(&c->stores[i]);
@@ -135,12 +145,56 @@ static void verify_stripes(struct cluster *c, struct workload *w)
     stripe_work_verify(c);
     if (c->failed || opt.restores)
         return;
-    if (opt.seed % 2 && opt.n > opt.w && s->server) {
+    if (opt.seed % 2 && can_spare_a_node() && s->server && !opt.hardware[0].machine) {
         cluster_log(c, "verification of stubs without store %u", s->id);
         s->down = true;
         store_kill(s);
     }
     stripe_archive_verify(c);
+    (void)workload_verify(w);
+}
+
+static bool is_ok_to_stop(struct cluster *c, const char *machine)
+{
+    struct sim_node *node = sim_node_new(c->s, "observer");
+    struct stop_answer answer = {0};
+    struct report r = {0};
+    bool ok;
+
+    keyring_server(c, node);
+    for (unsigned i = 0; i < c->n_members; i++) {
+        if (c->members[i].in)
+            tool_members_add(&r.m, c->members[i].id, c->members[i].endpoint);
+    }
+    if (observer_ask(c, sim_node_boot(node), &r, opt.settle_ns))
+        answer = tolerance_ok_to_stop(&r.s, &(struct status_texts){&machine, 1}, 0);
+    ok = answer.ok;
+    status_fini(&answer);
+    tool_status_fini(&r.s);
+    tool_members_fini(&r.m);
+    sim_node_kill(node);
+    return ok;
+}
+
+/* If `tercet ok-to-stop` agrees, everything must be readable without the machine of a random node. */
+static void verify_without_machine(struct cluster *c, struct workload *w)
+{
+    const unsigned first = (unsigned)sim_below(sim_rng(c->s), opt.n_store);
+    const uint32_t nodes = hardware_domain(c, first, UNIT_MACHINE);
+    char machine[MACHINE_NAME_SIZE];
+
+    tolerance_machine(c->stores[first].endpoint, machine);
+    if (!is_ok_to_stop(c, machine))
+        return;
+    protection_check_loss(c, nodes, "ok-to-stop");
+    cluster_log(c, "verification without machine %s", machine);
+    for (unsigned i = 0; i < opt.n_store; i++) {
+        c->stores[i].down = c->stores[i].down || (nodes >> i & 1);
+        if (c->stores[i].down && c->stores[i].server)
+            store_kill(&c->stores[i]);
+    }
+    if (opt.faults & FAULT_CLASSES)
+        stripe_archive_verify(c);
     (void)workload_verify(w);
 }
 
@@ -155,8 +209,8 @@ static bool await_redundancy(struct cluster *c)
         cluster_fail(c, "the group is never whole again");
     if (opt.faults & (FAULT_NODES | FAULT_MOVE | FAULT_REPLICAS)) /* the last words about stores */
         cluster_run_until(c, sim_now(c->s) + 12 * NS_PER_S);
-    if ((opt.faults & (FAULT_DAMAGE | FAULT_NODES | FAULT_MOVE | FAULT_MOUNTS | FAULT_REPLICAS | FAULT_CLASSES)) && opt.n_store > opt.w &&
-        !cluster_run(c, until, cluster_placed))
+    if ((opt.faults & (FAULT_DAMAGE | FAULT_NODES | FAULT_MOVE | FAULT_MOUNTS | FAULT_REPLICAS | FAULT_CLASSES | FAULT_MACHINE)) &&
+        opt.n_store && !cluster_run(c, until, cluster_placed))
         cluster_fail(c, "not all copies are there again");
     return !c->failed;
 }
@@ -166,7 +220,7 @@ static bool check_redundancy(struct cluster *c, struct workload *w)
 {
     if (!(opt.faults & (FAULT_DAMAGE | FAULT_MEMBERS | FAULT_NODES | FAULT_MOUNTS | FAULT_REPLICAS)))
         return true;
-    if (opt.n_store > opt.w)
+    if (can_spare_a_node())
         verify_without_store(c, w, (unsigned)sim_below(sim_rng(c->s), opt.n_store));
     if (!c->failed && members_in(c) > 2 && cluster_run(c, sim_now(c->s) + opt.settle_ns, cluster_group_whole))
         verify_without_member(c, w, member_in(c, (unsigned)sim_below(sim_rng(c->s), MEMBERS_MAX)));
@@ -232,11 +286,15 @@ static void run_below_quota(struct cluster *c, uint64_t end)
     }
 }
 
-/* Starts the cluster. With --quota it also waits for the first quota, which takes one caching window (PROTOCOL 15.7). */
+/* Starts the cluster and the oracles. With --quota it also waits for the first quota, which takes one caching window (PROTOCOL 15.7). */
 static bool start(struct cluster *c)
 {
     if (!cluster_start(c))
         return false;
+    if (opt.n_store) {
+        stripe_oracle_start(c, (opt.faults & ~(uint32_t)PROMPT_FAULTS ? 20 : 1) * NS_PER_S);
+        protection_start(c);
+    }
     if (opt.quota)
         run_below_quota(c, sim_now(c->s) + 5 * NS_PER_S);
     return !c->failed;
@@ -267,7 +325,7 @@ static bool run_one(void)
     if (opt.distant)
         move_clients_away(c);
     if (opt.restores) {
-        if (cluster_start(c) && stripe_work_start(c, n))
+        if (start(c) && stripe_work_start(c, n))
             restore_work_run(c, n);
         if (!c->failed)
             check_members(c);
@@ -297,7 +355,7 @@ static bool run_one(void)
             checks_add_file(k, inos[i], 2);
         if (check_sessions_settle(c) && await_redundancy(c) && keyring_verify(c) && workload_verify(w) &&
             (!opt.n_store || checks_replicas(k)) && check_redundancy(c, w) && (opt.faults & FAULT_ERASE)) {
-            if (opt.n_store > opt.w && sim_below(sim_rng(c->s), 2))
+            if (can_spare_a_node() && sim_below(sim_rng(c->s), 2))
                 lose_store_disk(c, w);
             else if (members_in(c) > 2)
                 lose_member_disk(c, w);
@@ -305,8 +363,12 @@ static bool run_one(void)
         if (!c->failed && (!opt.backup_ms || backups_catch_up(c)))
             check_members(c);
     }
-    if (c->stripes && !c->failed)
+    if ((opt.faults & FAULT_CLASSES) && opt.n_store && !c->failed)
         verify_stripes(c, w);
+    if (c->protection && !c->failed)
+        protection_verify(c);
+    if (opt.hardware[0].machine && !opt.restores && !c->failed)
+        verify_without_machine(c, w);
     check_digests(c);
     if (!opt.restores && opt.n_store && !c->failed)
         check_access(c);
@@ -333,8 +395,10 @@ static bool run_one(void)
         cluster_dump_log();
     if (!ok)
         return false; /* its memory goes with the process */
-    if (c->stripes)
+    if (c->stripes) {
         stripe_oracle_stop(c);
+        protection_stop(c);
+    }
     nemesis_free(n);
     workload_free(w);
     free(outages);
@@ -364,6 +428,7 @@ static int run_seed(const struct run_options *o, uint64_t seed, char **argv)
     if (opt.swarm)
         options_swarm(o, &opt);
     opt.tiny_stripes = (opt.faults & FAULT_CLASSES) && seed % 5 != 0;
+    opt.eager_merges = (opt.faults & FAULT_CLASSES) && seed % 7 > 1;
     if (opt.verbose && o->runs == 1 && !o->minutes) {
         signal(SIGABRT, on_abort);
         return run_one() ? 0 : 1;

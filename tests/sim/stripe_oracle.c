@@ -331,8 +331,8 @@ static void follow_layouts(struct stripe_oracle *o, struct fsm *state)
     }
 }
 
-/* Returns NULL while no running server has applied all that was ever applied. A restore begins a new log, under a higher map epoch. */
-static struct fsm *newest_state(struct stripe_oracle *o)
+/* A restore begins a new log, under a higher map epoch. */
+struct fsm *stripe_oracle_state(struct stripe_oracle *o)
 {
     struct fsm *newest = NULL;
 
@@ -386,6 +386,8 @@ static void see_damage(void *arg, const char *path)
 {
     struct watched_node *n = arg;
 
+    if (n->on_damage)
+        n->on_damage(n->on_change_arg, path);
     if (path && !strstr(path, "/data/")) {
         n->struck = true;
         n->struck_life = n->life;
@@ -425,7 +427,10 @@ static void examine(struct watched_node *n, struct known_stripe *st, struct know
     if (f->seen.intact == was_intact)
         return;
     o->changed_at = sim_now(o->c->s);
+    if (was_intact && !struck && o->on_discard)
+        o->on_discard(o->on_discard_arg, st, position, f->seen.node - 1);
     if (was_intact && struck) {
+        st->struck_on[position] |= 1U << (f->seen.node - 1);
         st->struck_at[position] = sim_now(o->c->s);
         note(o, "fragment destroyed by a fault", st);
         if (o->budgeted && st->protected && !is_decodable(o, st))
@@ -505,7 +510,7 @@ static void after_event(struct cluster *c, struct sim_node *ran)
             stubs_follow(&o->nodes[i], &c->stores[i]);
     }
     due = o->due || sim_now(c->s) >= o->review_at;
-    state = due || !on_store ? newest_state(o) : NULL; /* An event on a storage node leaves the metadata as it is. */
+    state = due || !on_store ? stripe_oracle_state(o) : NULL; /* An event on a storage node leaves the metadata as it is. */
     if (state && due)
         judge(o, state);
 }

@@ -30,6 +30,7 @@ struct known_stripe {
     bool *sealed; /* for each of those, whether a replica has had a stub of it */
     struct known_fragment *fragments;
     uint64_t struck_at[STRIPE_WIDTH_MAX]; /* for each position, when a fault last destroyed a fragment */
+    uint32_t struck_on[STRIPE_WIDTH_MAX]; /* the nodes on which faults have done so, as bits from 0 */
     struct tally *tallies;                /* who has had a fragment under which epoch, while the stripe is not protected */
     bool protected;                       /* It has been complete, and Tercet has not begun to delete it. */
     bool verified;                        /* It has been decoded. */
@@ -53,7 +54,7 @@ struct stripe_oracle {
         const struct env *life, *struck_life;
         uint64_t store, changes;
         uint64_t applied, blocks, stubs; /* of its chunk store, when the stubs were last examined */
-        sim_disk_change_fn *on_change; /* for another oracle, because a disk has only one such hook */
+        sim_disk_change_fn *on_change, *on_damage; /* for another oracle, because a disk has only one hook of each kind */
         void *on_change_arg;
         bool stale;
         bool struck; /* A fault has hit its index, journal or identity, and it has not yet started with the consequences. */
@@ -63,6 +64,9 @@ struct stripe_oracle {
     bool due;                    /* A stripe or a release is waiting to be judged. */
     uint64_t review_at;
     uint64_t n_released;
+    /* If set, this is called when a node, counted from 0, has given up an intact fragment. */
+    void (*on_discard)(void *arg, const struct known_stripe *st, uint32_t position, unsigned node);
+    void *on_discard_arg;
     uint64_t judged_stubs[1024]; /* fingerprints of the chunks whose stubs were judged last */
 };
 
@@ -74,6 +78,8 @@ void stripe_oracle_start(struct cluster *c, uint64_t grace_ns);
 void stripe_oracle_stop(struct cluster *c);
 /* Takes in what the harness has done since the last event. */
 void stripe_oracle_update(struct cluster *c);
+/* Returns NULL while no running server has applied all that was ever applied. */
+struct fsm *stripe_oracle_state(struct stripe_oracle *o);
 /* Makes the row fail the database's checksum, or with !@detected garbles it. Returns false if that could not be made durable. */
 bool stripe_oracle_corrupt_row(struct cluster *c, const struct seen_fragment *f, bool detected);
 

@@ -14,35 +14,8 @@ enum { TICKS_PER_FAULT = 8 };
 
 #define SMALL_DISK_BYTES (UINT64_C(2) << 30)
 #define TICK_NS (100 * NS_PER_MS)
-#define UNAIDED_NS (60 * NS_PER_S) /* for which the final check waits before each scrub */
-/* With only these faults, a deletion follows its confirmations within a fraction of a second. */
-#define PROMPT_FAULTS (FAULT_CLASSES | FAULT_ROT | FAULT_KILL_CLIENT | FAULT_CLOCK | FAULT_CUT)
 
 /* ---- during the run ---- */
-
-/* Within the budget, this can happen only to a stripe that was never complete, or is being dropped. */
-static bool is_beyond_repair(const struct known_stripe *st)
-{
-    bool corrupt = false;
-
-    for (const struct known_fragment *f = st->fragments; f; f = f->next)
-        corrupt = corrupt || !f->seen.intact;
-    return corrupt && !st->protected && (uint32_t)__builtin_popcount(stripe_intact_positions(st)) < MAX(st->header.k, 1U);
-}
-
-/* A node is not replaced automatically while its old disk might save a stripe (PROTOCOL 6.1), so the operator has to give that up. */
-static void replace_if_stuck(struct store *s)
-{
-    struct storage_status status;
-
-    storage_server_status(s->server, &status);
-    for (const struct known_stripe *st = s->c->stripes->stripes; st && !status.registered; st = st->hh.next) {
-        if (is_beyond_repair(st)) {
-            cluster_say(s->c, s->id, STORE_REPLACE);
-            return;
-        }
-    }
-}
 
 static void count_decodes(struct cluster *c)
 {
@@ -56,21 +29,15 @@ static void count_decodes(struct cluster *c)
     }
 }
 
-/* A node notices new data only when it writes its index, which it would hardly do in so short a run. */
 static void tick(void *arg)
 {
     struct nemesis *n = arg;
     struct cluster *c = n->c;
-    struct store *s = &c->stores[sim_below(&n->classes_rng, c->opt.n_store)];
 
-    if (!c->stopping && probe_index(s) && !s->fatal && sim_below(&n->classes_rng, 4) == 0)
-        storage_server_checkpoint(s->server);
     if (n->until && (c->opt.faults & (FAULT_ROT | FAULT_DAMAGE)) && sim_below(&n->classes_rng, TICKS_PER_FAULT) == 0)
         stripes_strike(c, &n->classes_rng, n->hurt.store);
     for (unsigned i = 0; i < c->opt.n_store && c->stopping && !(c->opt.faults & FAULT_FULL); i++)
         sim_disk_others(sim_node_disk(c->stores[i].node), false);
-    if (c->stopping && s->server)
-        replace_if_stuck(s);
     count_decodes(c);
     sim_at(c->s, sim_now(c->s) + TICK_NS, tick, n);
 }
@@ -88,10 +55,9 @@ bool stripe_work_start(struct cluster *c, struct nemesis *n)
 {
     if (!(c->opt.faults & FAULT_CLASSES) || !c->opt.n_store)
         return true;
-    stripe_oracle_start(c, (c->opt.faults & ~(uint32_t)PROMPT_FAULTS ? 20 : 1) * NS_PER_S);
     c->stripes->budgeted = !(c->opt.faults & FAULT_MOUNTS); /* Any number of disks may be unmounted for a while. */
     n->can_lose = stripes_can_lose;
-    if (sim_below(&n->classes_rng, 3) == 0 && !(c->opt.faults & FAULT_FULL))
+    if (sim_below(&n->classes_rng, 3) == 0 && !(c->opt.faults & (FAULT_FULL | FAULT_TIGHT)) && !c->opt.hardware[0].size)
         shrink_disks(c);
     classes_prepare(n);
     if (c->opt.n_client && !c->opt.restores) /* That workload has files that stay idle. */
@@ -102,16 +68,6 @@ bool stripe_work_start(struct cluster *c, struct nemesis *n)
 }
 
 /* ---- the final check ---- */
-
-/* A stripe can slip into the last class while that is removed. If it is incomplete, only a new class can take it (PROTOCOL 23.2). */
-static void provide_a_class(struct cluster *c)
-{
-    const struct class_req add = class_command(CLASS_ADD, "refuge", (struct layout_shape){.k = 1, .m = 1});
-    const struct classes *classes = cluster_leader(c) ? fsm_classes(meta_server_fsm(cluster_leader(c)->server)) : NULL;
-
-    if (layout_count(classes) && !classes->n && cluster_class(c, &add) < 0)
-        cluster_fail(c, "no class can be added for the stripes of a removed one");
-}
 
 void stripe_work_await_spare(struct store *s)
 {
@@ -127,7 +83,7 @@ void stripe_work_await_spare(struct store *s)
 
 static const char *await_tidy(struct cluster *c)
 {
-    const uint64_t until = sim_now(c->s) + UNAIDED_NS;
+    const uint64_t until = sim_now(c->s) + c->opt.settle_ns;
     const char *why;
 
     while ((why = stripes_untidy(c)) && !c->failed && sim_now(c->s) < until)
@@ -141,13 +97,7 @@ void stripe_work_verify(struct cluster *c)
 
     if (c->restores && cluster_class(c, &(struct class_req){.op = CLASS_RESUME}) < 0)
         cluster_fail(c, "the deletion of fragments cannot be resumed");
-    provide_a_class(c);
     why = await_tidy(c);
-    if (why && !c->failed && c->opt.faults != FAULT_CLASSES) { /* The work list is only a hint, which a fault can make incomplete. */
-        cluster_log(c, "stripes need a scrub: %s", why);
-        cluster_say_scrub(c);
-        why = await_tidy(c);
-    }
     if (why)
         cluster_fail(c, "untidy: %s", why);
 }

@@ -4,7 +4,7 @@
 
 #include "sim/nemesis.h"
 
-/* With that fault, starts the oracle and gives a class to the root. Returns false if the run has failed. */
+/* With that fault, gives a class to the root. This requires the stripe oracle. Returns false if the run has failed. */
 bool stripe_work_start(struct cluster *c, struct nemesis *n);
 /* Fails the run unless the stripes reach the state of stripes_untidy(). This follows the last fault and the last write. */
 void stripe_work_verify(struct cluster *c);
