@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "sim/command_line.h"
+#include "sim/hardware.h"
 #include "sim/kernel.h"
 #include "sim/nemesis.h"
 #include "sim/workload.h"
@@ -35,6 +36,8 @@ static const struct cluster_options defaults = {
 #define FAULTS_AGAINST_MOUNTS ((uint32_t)(FAULT_DAMAGE | FAULT_NODES | FAULT_MOVE | FAULT_ROT | FAULT_FULL | FAULT_SYNC))
 /* Faults that would destroy the only replica, which the fault `replicas` can leave. */
 #define FAULTS_AGAINST_REPLICAS ((uint32_t)(FAULT_ROT | FAULT_DAMAGE | FAULT_SYNC | FAULT_MOUNTS))
+/* The faults that the workload of --restores can judge. */
+#define FAULTS_WITH_RESTORES ((uint32_t)(FAULT_ALL | FAULT_MOVE | FAULT_CUT | FAULT_REPLICAS | FAULT_CLASSES | FAULT_MACHINE))
 
 enum { SWARM_CLIENTS_MAX = 4, SWARM_ACTORS_MAX = 4 };
 enum { OTHER_ACTORS = 12 }; /* per client, for the workloads that have their own, and for the final checks */
@@ -48,7 +51,8 @@ static const struct sim_name fault_names[] = {
     {"damage", FAULT_DAMAGE},       {"members", FAULT_MEMBERS},       {"nodes", FAULT_NODES},
     {"cut", FAULT_CUT},             {"full", FAULT_FULL},             {"sync", FAULT_SYNC},
     {"mounts", FAULT_MOUNTS},         {"all", FAULT_ALL},             {"none", 0},
-    {"replicas", FAULT_REPLICAS},     {"host", FAULT_HOST},     {"evict", FAULT_EVICT},     {"classes", FAULT_CLASSES}, {0}};
+    {"replicas", FAULT_REPLICAS},     {"host", FAULT_HOST},     {"evict", FAULT_EVICT},     {"classes", FAULT_CLASSES},
+    {"machine", FAULT_MACHINE},       {"tight", FAULT_TIGHT},   {0}};
 static const struct sim_name work_names[] = {
     {"shared", WORK_SHARED}, {"turns", WORK_TURNS}, {"names", WORK_NAMES}, {"scans", WORK_SCANS}, {"walks", WORK_WALKS},
     {"fight", WORK_FIGHT},   {"locks", WORK_LOCKS}, {"quota", WORK_QUOTA}, {"outages", WORK_OUTAGES}, {"all", WORK_ALL},
@@ -163,9 +167,64 @@ static void swarm_draw(struct cluster_options *o)
         o->faults |= FAULT_SYNC;
     if (sim_below(&rng, 5) == 0 && !(o->faults & FAULTS_AGAINST_MOUNTS))
         o->faults |= FAULT_MOUNTS;
-    if (o->seed % 16 == 13)
-        o->faults |= FAULT_CLASSES;
     swarm_client(o);
+}
+
+/* Half of the seeds have classes, and most of those have several nodes on a machine. Returns whether this one does. */
+static bool swarm_storage(struct cluster_options *o)
+{
+    static const unsigned stores[] = {4, 5, 6, 7, 7, 8};
+    struct sim_rng rng = sim_stream(o->seed, 0x5c3, 0);
+    const bool classes = sim_below(&rng, 2), machines = sim_below(&rng, 4) < (classes ? 3U : 2U);
+
+    o->n_store = machines ? stores[sim_below(&rng, ARRAY_SIZE(stores))] : o->n_store;
+    o->faults |= classes ? FAULT_CLASSES : 0;
+    o->faults |= sim_below(&rng, machines ? 2 : 6) ? 0 : FAULT_MACHINE;
+    o->faults |= machines && sim_below(&rng, 3) == 0 && !(o->faults & FAULT_MOUNTS) ? FAULT_MOVE : 0;
+    if (sim_below(&rng, 4) == 0 && (o->faults & (FAULT_MOVE | FAULT_NODES | FAULT_MACHINE)) && !(o->faults & (FAULT_FULL | FAULT_MOUNTS))) {
+        o->faults |= FAULT_TIGHT;
+        o->trash = TRASH_KEPT_S;
+    }
+    o->faults |= sim_below(&rng, 4) || (o->faults & FAULTS_AGAINST_REPLICAS) ? 0 : FAULT_REPLICAS;
+    o->relaxed |= sim_below(&rng, 4) > 0 && classes; /* More data becomes idle, and this pays for the stripes. */
+    o->pg_count = classes || machines ? MIN(o->pg_count, 32U) : o->pg_count;
+    return machines;
+}
+
+/* This follows the options, because it depends on the number of nodes. */
+static void swarm_hardware(struct cluster_options *o, bool machines)
+{
+    static const struct replication others[] = {{2, 2, 1}, {3, 3, 1}, {4, 3, 2}, {5, 3, 3}, {5, 4, 2}};
+    struct sim_rng rng = sim_stream(o->seed, 0x5c4, 0);
+    const struct replication q = others[sim_below(&rng, ARRAY_SIZE(others))];
+
+    if (sim_below(&rng, 3) == 0 && q.n <= o->n_store) {
+        o->n = q.n;
+        o->w = q.w;
+        o->r = q.r;
+    }
+    if (sim_below(&rng, 3) == 0)
+        hardware_draw_sizes(o, &rng);
+    if (machines)
+        hardware_draw_machines(o, &rng);
+}
+
+/* Whether the command line asks for nothing that --restores cannot do. */
+static bool allows_restores(const struct run_options *run)
+{
+    const struct cluster_options *b = &run->base;
+
+    return !run->given.work && !b->keys && !b->lockers && !b->clones && !b->relaxed && !b->quota && !b->backup_ms &&
+           !(run->given.faults && (b->faults & ~FAULTS_WITH_RESTORES));
+}
+
+/* Restores have a workload of their own, so the seed gives up what that cannot do. */
+static void swarm_restores(struct cluster_options *o)
+{
+    o->restores = o->snapshots = true;
+    o->keys = o->clones = o->relaxed = false;
+    o->faults &= FAULTS_WITH_RESTORES;
+    o->work = 0;
 }
 
 /* Adds the faults of the command line to those that were drawn. A drawn fault gives way to a named one with which it cannot be combined. */
@@ -173,6 +232,10 @@ static uint32_t swarm_faults(uint32_t drawn, uint32_t named)
 {
     if (named & FAULT_REPLICAS)
         drawn &= ~FAULTS_AGAINST_REPLICAS;
+    if (named & FAULTS_AGAINST_REPLICAS)
+        drawn &= ~(uint32_t)FAULT_REPLICAS;
+    if (named & (FAULT_FULL | FAULT_MOUNTS))
+        drawn &= ~(uint32_t)FAULT_TIGHT;
     if (named & FAULT_MOUNTS)
         drawn &= ~FAULTS_AGAINST_MOUNTS;
     if (named & FAULTS_AGAINST_MOUNTS)
@@ -184,8 +247,11 @@ static uint32_t swarm_faults(uint32_t drawn, uint32_t named)
 void options_swarm(const struct run_options *run, struct cluster_options *o)
 {
     const struct cluster_options *b = &run->base;
+    struct sim_rng restores = sim_stream(o->seed, 0x5c5, 0);
+    bool machines;
 
     swarm_draw(o);
+    machines = swarm_storage(o);
     o->n_meta = run->given.metas ? b->n_meta : o->n_meta;
     o->n_store = run->given.stores ? b->n_store : o->n_store;
     o->n_client = run->given.clients ? b->n_client : o->n_client;
@@ -203,6 +269,9 @@ void options_swarm(const struct run_options *run, struct cluster_options *o)
         o->work = b->work ? o->work | b->work : 0;
     if (b->clones) /* Only this workload makes clones. */
         o->work |= WORK_TURNS;
+    swarm_hardware(o, machines);
+    if (b->restores || (sim_below(&restores, 10) == 0 && allows_restores(run)))
+        swarm_restores(o);
 }
 
 void options_print_swarm(const struct cluster_options *o, FILE *f)
@@ -211,11 +280,13 @@ void options_print_swarm(const struct cluster_options *o, FILE *f)
                " strike=%u hurt=%u change=%u move=%u cut=%u keep=%u ",
             o->seed, o->n_meta, o->n_store, o->n_client, o->n_actor, o->pg_count, o->ttl_ms, o->strike, o->hurt, o->change,
             o->move, o->cut, o->keep_entries);
-    bits_print(f, "faults=", o->faults, fault_names);
+    fprintf(f, "quorums=%u/%u/%u", o->n, o->w, o->r);
+    hardware_print(o, f);
+    bits_print(f, " faults=", o->faults, fault_names);
     bits_print(f, " work=", o->work, work_names);
-    fprintf(f, "%s%s%s%s%s%s%s%s%s%s\n", o->behind ? " behind" : "", o->keys ? " keys" : "", o->snapshots ? " snapshots" : "",
+    fprintf(f, "%s%s%s%s%s%s%s%s%s%s%s\n", o->behind ? " behind" : "", o->keys ? " keys" : "", o->snapshots ? " snapshots" : "",
             o->trash ? " trash" : "", o->clones ? " clones" : "", o->outlive ? " outlive" : "", o->kernel ? " kernel" : "",
-            o->evict ? " evict" : "", o->distant ? " distant" : "", o->relaxed ? " relaxed" : "");
+            o->evict ? " evict" : "", o->distant ? " distant" : "", o->relaxed ? " relaxed" : "", o->restores ? " restores" : "");
 }
 
 /* ---- the command line ----------------------------------------------------------------------------- */
@@ -279,8 +350,9 @@ static void refuse_ineffective(const struct run_options *o, const struct sim_opt
         command_line_refuse("the swarm draws work and faults that need storage nodes, so it does not work with --stores=0");
     if (!b->n_client && (b->faults & (FAULT_CUT | FAULT_HOST | FAULT_EVICT)))
         command_line_refuse("the faults cut, host and evict need clients");
-    if (!b->n_store && (b->faults & (FAULT_MOVE | FAULT_ROT | FAULT_NODES | FAULT_MOUNTS | FAULT_REPLICAS | FAULT_HOST)))
-        command_line_refuse("the faults move, rot, nodes, mounts, replicas and host need storage nodes");
+    if (!b->n_store &&
+        (b->faults & (FAULT_MOVE | FAULT_ROT | FAULT_NODES | FAULT_MOUNTS | FAULT_REPLICAS | FAULT_HOST | FAULT_MACHINE | FAULT_TIGHT)))
+        command_line_refuse("the faults move, rot, nodes, mounts, replicas, host, machine and tight need storage nodes");
     if (b->n_store < b->n && (b->faults & FAULT_CLASSES))
         command_line_refuse("the fault classes needs at least %u storage nodes", b->n);
 }
@@ -293,9 +365,8 @@ static void refuse_impossible(const struct run_options *o)
 
     if ((b->faults & FAULT_REPLICAS) && (b->faults & FAULTS_AGAINST_REPLICAS))
         command_line_refuse("the fault replicas can leave one replica, so it does not work with rot, damage, sync or mounts");
-    if (b->restores && (b->swarm || b->keys ||
-                        (b->faults & ~(uint32_t)(FAULT_ALL | FAULT_MOVE | FAULT_CUT | FAULT_REPLICAS | FAULT_CLASSES))))
-        command_line_refuse("--restores works only with the faults all, move, cut, replicas and classes, without --swarm or --keys");
+    if (b->restores && (b->keys || (b->faults & ~FAULTS_WITH_RESTORES)))
+        command_line_refuse("--restores works only with the faults all, move, cut, replicas, classes and machine, and without --keys");
     if (b->n_store && b->n_store < b->n) /* Without any, the metadata can still be simulated. */
         command_line_refuse("--stores=%u is too few for the replication factor of %u", b->n_store, b->n);
     if (!b->n_client && (b->n_store || b->swarm))

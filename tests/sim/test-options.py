@@ -30,7 +30,7 @@ FAULT_OF = {'strike': 'all', 'hurt': 'damage', 'change': 'members', 'move': 'mov
 # Each of these must change the trace, with and without the swarm. The value is what both runs need for that.
 # A flag changes nothing in a seed that draws it anyway, so choose other seeds if the swarm's draws change.
 FLAGS = {'--seed=12': '', '--time=2': '', '--lockers': '', '--kernel': '', '--distant': '', '--behind': '', '--keys': '',
-         '--snapshots': '', '--trash': '', '--clones': '', '--backups': '', '--quota': '', '--relaxed': '', '--work=walks': '',
+         '--snapshots': '', '--trash': '', '--clones': '', '--backups': '', '--quota': '', '--relaxed': '--seed=6', '--work=walks': '',
          '--evict': '--seed=7', '--relay': '--seed=7', '--outlive': '--clients=2 --faults=kill-client --strike=1 --time=3',
          '--faults=net': '--strike=1 --faults=clock', '--rules-off=PREVOTE': '--metas=3'}
 # These have tests of their own.
@@ -46,7 +46,7 @@ CONTRADICTIONS = [
     'sim --stores=0 --faults=classes', 'sim --stores=0 --faults=move',
     *(f'sim --stores=0 --clients=0 {option}' for option in ('--faults=evict', '--kernel', '--work=names')),
     'sim-custody --faults=rot --without=full', 'sim-life --time=7', 'sim-owners --time=0',
-    *(f'sim --restores {option}' for option in '--swarm --keys --work=names --lockers --clones --relaxed --quota --backups'.split())]
+    *(f'sim --restores {option}' for option in '--keys --work=names --lockers --clones --relaxed --quota --backups'.split())]
 
 
 @functools.cache
