@@ -168,6 +168,23 @@ START_TEST(retained_version_is_verified)
 }
 END_TEST
 
+/* A snapshot sees a version whose successor was truncated, so no block of the live chunk is of a later generation. */
+START_TEST(truncated_version_is_verified)
+{
+    uint64_t snapshot = 1;
+
+    write_at(BEFORE, BAD, 1, NEXT_GENERATION);
+    w->leader.gc[w->leader.n_gc++] = (struct gc_item){.id = 1, .ino = INO, .size = BLOCK_SIZE, .epoch = NEXT_GENERATION + 1,
+                                                      .reach = CHUNK_SIZE, .kept = {&snapshot, 1}, .made = 1};
+    world_run(w, 1000);
+    world_expect(w, LEAVER, INO, 0, BAD, 1, 0, 0);
+    move(BEFORE, AFTER);
+    flip(AFTER);
+    world_run(w, DROP_MS);
+    expect_retired();
+}
+END_TEST
+
 START_TEST(waits_for_a_member_that_is_down)
 {
     move(BEFORE, AFTER);
@@ -496,7 +513,7 @@ int main(void)
                             rebuild_after_a_failure_reads_nothing_extra, version_that_a_quorum_disproves,
                             verified_range_has_no_gaps_and_expires, purge_quarantines_what_the_members_have_lost,
                             purge_spares_what_a_member_may_lack, purge_quarantines_nothing_while_a_member_is_down,
-                            no_repair_before_the_purge};
+                            no_repair_before_the_purge, truncated_version_is_verified};
     Suite *suite = suite_create("storage-retire");
     SRunner *runner = srunner_create(suite);
     TCase *tcase = tcase_create("all");

@@ -149,6 +149,8 @@ static void take_view(struct retire_work *w)
         w->generation = MAX(w->generation, epoch_gen(w->item.blocks[b].vepoch));
     }
     w->next_below = any_version ? w->generation : w->item.older;
+    if (!w->below) /* The history may be as new as any live block, if what replaced it has been truncated. */
+        w->next_below = MAX(w->next_below, w->item.older);
     ASSERT(!w->below || w->next_below < w->below);
     take_own(w);
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
