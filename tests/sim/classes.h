@@ -10,6 +10,8 @@
 void cluster_say_class(struct cluster *c, const struct class_req *req);
 /* Runs the cluster, and repeats the command until a leader decides it. Returns its status, or AGAIN or BUSY after 20 seconds. */
 int cluster_class(struct cluster *c, const struct class_req *req);
+/* Does what `tercet node kind` does, without waiting for the result. */
+void cluster_say_kind(struct store *s, enum disk_kind kind);
 /* Asks every storage node to begin a scrub. */
 void cluster_say_scrub(struct cluster *c);
 

@@ -4,6 +4,9 @@
 
 #include <string.h>
 
+#include "common/wire/classes.h"
+#include "sim/nemesis.h"
+
 #define UNIT_BYTES (UINT64_C(4) << 30)
 
 /* ---- drawing ---- */
@@ -73,6 +76,8 @@ void hardware_install(struct store *s)
         sim_node_set_endpoint(s->node, s->endpoint);
         s->zone[0] = (char)('a' + h->zone - 1);
     }
+    if (s->c->opt.faults & FAULT_KINDS)
+        s->disk_kind = DISK_HDD;
     if (h->shares)
         share_device(s);
     if (h->size) {
@@ -89,7 +94,7 @@ static bool fail_together(const struct cluster *c, unsigned a, unsigned b, enum 
 
     if (kind == UNIT_ZONE)
         return c->stores[a].zone[0] && strcmp(c->stores[a].zone, c->stores[b].zone) == 0;
-    return x->machine && x->machine == y->machine && (kind == UNIT_MACHINE || (x->shares && y->shares));
+    return kind != UNIT_NODE && x->machine && x->machine == y->machine && (kind == UNIT_MACHINE || (x->shares && y->shares));
 }
 
 uint32_t hardware_domain(const struct cluster *c, unsigned node, enum unit kind)

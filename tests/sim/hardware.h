@@ -7,7 +7,7 @@
 #include "sim/cluster.h"
 
 /* What can fail as a whole. Nodes that share a disk or a fast device count as one disk. */
-enum unit { UNIT_ZONE, UNIT_MACHINE, UNIT_DISK, UNITS };
+enum unit { UNIT_ZONE, UNIT_MACHINE, UNIT_DISK, UNIT_NODE, UNITS };
 
 /* Deals the storage nodes of @o to machines, and the machines to zones. Some nodes may share a device. */
 void hardware_draw_machines(struct cluster_options *o, struct sim_rng *rng);

@@ -2,7 +2,7 @@
 /* Implements holdings.h. */
 #include "sim/holdings.h"
 
-const char *const unit_names[UNITS] = {"zones", "machines", "disks"};
+const char *const unit_names[UNITS] = {"zones", "machines", "disks", "nodes"};
 
 bool survives_without(const struct holdings *h, uint32_t lost)
 {

@@ -440,6 +440,7 @@ static void nemesis_tick(void *arg)
     move_tick(n);
     replicas_tick(n);
     classes_tick(n);
+    kinds_tick(n);
     rot_tick(n);
     sync_tick(n);
     nodes_tick(n);

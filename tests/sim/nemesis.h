@@ -35,6 +35,7 @@ enum fault {
     FAULT_CLASSES = 1 << 25,    /* storage classes are added, recoded and removed */
     FAULT_MACHINE = 1 << 26,    /* the storage nodes of a disk, machine or zone fail together, and may return empty */
     FAULT_TIGHT = 1 << 27,      /* other programs leave little free space on one machine */
+    FAULT_KINDS = 1 << 28,      /* classes are restricted to hard disks, and the operator declares some of those to be SSDs */
     FAULTS_DRAWN = 12,
     FAULT_ALL = (1 << FAULTS_DRAWN) - 1,
 };

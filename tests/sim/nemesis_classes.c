@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * FAULT_CLASSES: an operator adds, recodes, assigns and removes storage classes, whatever else is going on. stripe_work.c has the files,
- * the faults in fragments and the final check.
+ * the faults in fragments and the final check. FAULT_KINDS: the operator also changes the kinds of the disks.
  */
+#include "meta/fsm/fsm.h"
 #include "sim/classes.h"
 #include "sim/hardware.h"
 #include "sim/nemesis_int.h"
+
+enum { TICKS_PER_KIND = 20 };
 
 static const char *const names[] = {"archive", "bulk", CLASS_DEFAULT_NAME};
 
@@ -29,6 +32,8 @@ static struct class_req draw_command(struct nemesis *n, enum class_op op, const 
     req.shape.k = 1 + (uint32_t)sim_below(rng, widest);
     if (c->opt.hardware[0].machine && sim_below(rng, 2))
         req.shape.k = widest;
+    if ((c->opt.faults & FAULT_KINDS) && sim_below(rng, 4))
+        req.shape.disks = DISK_HDD;
     req.after_s = sim_below(rng, 4) == 0;
     req.uncompressed = sim_below(rng, 3) == 0;
     req.into = wire_str_of(names[sim_below(rng, ARRAY_SIZE(names))]);
@@ -66,6 +71,25 @@ void classes_tick(struct nemesis *n)
     op = ops[sim_below(rng, ARRAY_SIZE(ops))];
     req = draw_command(n, op, names[op == CLASS_SET && sim_below(rng, 6) == 0 ? 2 : sim_below(rng, 2)]);
     cluster_say_class(n->c, &req);
+}
+
+/* After the faults, the operator corrects every node that is not a hard disk again. */
+void kinds_tick(struct nemesis *n)
+{
+    struct cluster *c = n->c;
+    const struct member *leader = c->opt.faults & FAULT_KINDS ? cluster_leader(c) : NULL;
+    const struct classes *classes = leader ? fsm_groups(meta_server_fsm(leader->server)).classes : NULL;
+    struct store *s;
+    enum disk_kind kind;
+
+    if (!classes || sim_below(&n->classes_rng, n->until ? TICKS_PER_KIND : 2))
+        return;
+    s = &c->stores[sim_below(&n->classes_rng, c->opt.n_store)];
+    kind = classes_kind_of(classes, cluster_store_of(c, s->id)) == DISK_HDD ? DISK_SSD : DISK_HDD;
+    if (!cluster_store_of(c, s->id) || (!n->until && kind == DISK_SSD))
+        return;
+    cluster_log(c, "operator: store %u is of kind %s", s->id, disk_kind_name(kind));
+    cluster_say_kind(s, kind);
 }
 
 bool classes_can_lose(const struct nemesis *n, struct store *s, const char *path)

@@ -132,6 +132,7 @@ void replicas_tick(struct nemesis *n);
 /* nemesis_classes.c */
 void classes_prepare(struct nemesis *n); /* runs the cluster until the root has a class */
 void classes_tick(struct nemesis *n);
+void kinds_tick(struct nemesis *n);
 bool classes_can_lose(const struct nemesis *n, struct store *s, const char *path); /* A NULL @path is the whole disk. */
 void sync_tick(struct nemesis *n);
 void sync_heal(struct nemesis *n);

@@ -38,10 +38,10 @@ static bool can_erase(const struct nemesis *n, uint32_t nodes)
 
 static void fail_domain(struct nemesis *n)
 {
-    static const char *const names[UNITS] = {"zone", "machine", "disk"};
+    static const char *const names[] = {[UNIT_ZONE] = "zone", [UNIT_MACHINE] = "machine", [UNIT_DISK] = "disk"};
     struct cluster *c = n->c;
     struct machine *m = &n->machine;
-    const enum unit kind = (enum unit)sim_below(&m->rng, UNITS);
+    const enum unit kind = (enum unit)sim_below(&m->rng, ARRAY_SIZE(names));
     const unsigned first = (unsigned)sim_below(&m->rng, c->opt.n_store);
     const uint32_t nodes = hardware_domain(c, first, kind);
     const bool erase = sim_below(&m->rng, 3) == 0 && can_erase(n, nodes);

@@ -7,6 +7,7 @@
 
 #include "common/wire/clients.h"
 #include "common/wire/clock.h"
+#include "common/wire/disk_kind.h"
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
 #include "sim/classes.h"
@@ -139,20 +140,32 @@ int cluster_class(struct cluster *c, const struct class_req *req)
     return c->operator->class_status;
 }
 
-void cluster_say_scrub(struct cluster *c)
+static void say_to_store(struct store *s, uint16_t type, const void *body)
 {
+    struct cluster *c = s->c;
+    struct wire_header h = {.kind = WIRE_REQUEST, .type = type};
+    struct net_port *port; /* It ends with the operator's node. */
+
     if (!c->operator)
         c->operator = operator_new(c);
-    for (unsigned i = 0; i < c->opt.n_store; i++) {
-        struct wire_header h = {.kind = WIRE_REQUEST, .type = MSG_SCRUB, .id = ++c->operator->id};
-        const struct scrub_req req = {.action = SCRUB_START, .store = cluster_store_of(c, c->stores[i].id)};
-        struct net_port *port; /* It ends with the operator's node. */
+    h.id = ++c->operator->id;
+    ASSERT(env_connect(c->operator->env, s->endpoint, on_msg, c->operator, &port) == 0);
+    (void)env_send(port, 0, wire_encode_frame(&h, schema_of(type, WIRE_REQUEST), body), NULL);
+}
 
-        if (!req.store)
-            continue;
-        ASSERT(env_connect(c->operator->env, c->stores[i].endpoint, on_msg, c->operator, &port) == 0);
-        (void)env_send(port, 0, wire_encode_frame(&h, &scrub_req_schema, &req), NULL);
+void cluster_say_scrub(struct cluster *c)
+{
+    for (struct store *s = c->stores; s < c->stores + c->opt.n_store; s++) {
+        const struct scrub_req req = {.action = SCRUB_START, .store = cluster_store_of(c, s->id)};
+
+        if (req.store)
+            say_to_store(s, MSG_SCRUB, &req);
     }
+}
+
+void cluster_say_kind(struct store *s, enum disk_kind kind)
+{
+    say_to_store(s, MSG_DISK_KIND, &(struct disk_kind_req){.store = cluster_store_of(s->c, s->id), .kind = kind});
 }
 
 void cluster_say_quota(struct cluster *c, const struct quota_req *req)

@@ -121,12 +121,29 @@ static struct promise promise_of_replicas(const struct protection *p, uint32_t p
         factor = MIN(factor, factor_of(&own->pgs[pg]));
     for (int lower = factor - 1; lower > 0; lower--)
         factor = p->pgs[pg].factor_until[lower] > ago(p, p->c->stripes->grace_ns) ? lower : factor;
-    return (struct promise){{factor - 1, factor - 1, factor - 1}, "replicas-exposed"};
+    return (struct promise){{[UNIT_ZONE] = factor - 1, [UNIT_MACHINE] = factor - 1, [UNIT_NODE] = factor - 1}, "replicas-exposed"};
 }
 
-static struct promise promise_of_code(const struct known_stripe *st, const char *verdict)
+static const struct told_layout *find_layout(const struct told_layout layouts[LAYOUTS_MAX], uint64_t id)
 {
-    return (struct promise){{[UNIT_ZONE] = 1, [UNIT_MACHINE] = 1, [UNIT_DISK] = (int)st->header.m}, verdict};
+    static const struct told_layout unknown;
+
+    for (const struct told_layout *l = layouts; l < layouts + LAYOUTS_MAX; l++) {
+        if (l->id == id)
+            return l;
+    }
+    return &unknown;
+}
+
+/* Every code survives the loss of one zone or of m nodes, and its owner may have been told more. */
+static struct promise promise_of_code(const struct protection *p, const struct known_stripe *st, const char *verdict)
+{
+    const struct told_layout *told = find_layout(p->layouts, group_layout(st->key.group));
+    struct promise promise = {{[UNIT_NODE] = (int)st->header.m}, verdict};
+
+    for (enum unit kind = 0; kind < UNIT_NODE; kind++)
+        promise.of[kind] = MAX(told->survives[kind], 1);
+    return promise;
 }
 
 /* Returns NULL, or what is wrong if the holdings are now @after and have been @before. */
@@ -195,27 +212,17 @@ static void on_replica_discard(void *arg, struct census_version *v, unsigned nod
     if (st) { /* Without a stripe, the stripe oracle judges the stubs. */
         before = after;
         before.copies |= 1U << node;
-        promise = promise_of_code(st, "sealed-exposed");
+        promise = promise_of_code(p, st, "sealed-exposed");
         judge_discard(p, v, node, "bytes", &promise, &before, &after);
     }
 }
 
 /* ---- fragments ---- */
 
-static int zones_before_drain(const struct protection *p, unsigned node, const struct known_stripe *st)
-{
-    const struct drain *d = &p->drains[node];
-
-    for (const struct drained_layout *l = d->layouts; l < d->layouts + LAYOUTS_MAX; l++) {
-        if (l->id == group_layout(st->key.group))
-            return l->zones;
-    }
-    return 0;
-}
-
 static void on_fragment_discard(void *arg, const struct known_stripe *st, uint32_t position, unsigned node)
 {
     struct protection *p = arg;
+    const struct told_layout *before_drain = find_layout(p->drains[node].layouts, group_layout(st->key.group));
 
     for (uint32_t i = 0; i < st->header.n_blocks; i++) {
         struct census_version *v = census_find(p->census, st, i);
@@ -228,9 +235,9 @@ static void on_fragment_discard(void *arg, const struct known_stripe *st, uint32
         highest = find_holdings(p, v, ago(p, p->c->stripes->grace_ns), st, &after);
         before = after;
         before.stripes[0].at[position] |= 1U << node;
-        promise = promise_of_code(highest ? highest : st, "stripe-exposed");
+        promise = promise_of_code(p, highest ? highest : st, "stripe-exposed");
         if (highest == st)
-            promise.of[UNIT_ZONE] = MAX(promise.of[UNIT_ZONE], zones_before_drain(p, node, st));
+            promise.of[UNIT_ZONE] = MAX(promise.of[UNIT_ZONE], before_drain->survives[UNIT_ZONE]);
         judge_discard(p, v, node, "fragment", &promise, &before, &after);
     }
 }
@@ -255,34 +262,59 @@ static int zones_of_set(const struct protection *p, const struct layout *l, cons
     return survived_losses(p->c, &h, UNIT_ZONE, (int)l->shape.m);
 }
 
-static void begin_drain(const struct protection *p, const struct classes *classes, struct drain *d)
+static int zones_of_layout(const struct protection *p, const struct layout *l)
 {
-    for (uint32_t i = 0; i < layout_count(classes); i++) {
-        const struct layout *l = &classes->layouts[i];
-        int zones = (int)l->shape.m;
+    int zones = (int)l->shape.m;
 
-        for (const struct map_pg *g = l->groups; g < l->groups + l->n_groups; g++) {
-            const int current = zones_of_set(p, l, g->voters), next = g->n_next ? zones_of_set(p, l, g->next) : current;
+    for (const struct map_pg *g = l->groups; g < l->groups + l->n_groups; g++) {
+        const int current = zones_of_set(p, l, g->voters), next = g->n_next ? zones_of_set(p, l, g->next) : current;
 
-            zones = MIN(zones, MIN(current, next));
+        zones = MIN(zones, MIN(current, next));
+    }
+    return zones;
+}
+
+/* A change of kind drains a node from some layouts. Draining a node that is down gives up nothing, and so need keep only the promise. */
+static void follow_drains(struct protection *p, struct fsm *state)
+{
+    const struct classes *classes = fsm_groups(state).classes;
+
+    for (unsigned i = 0; i < p->c->opt.n_store && classes; i++) {
+        const struct fsm_store *known = fsm_store(state, p->c->stripes->nodes[i].store);
+        const struct drain now = {.drained = known && known->admin == STORE_DRAIN,
+                                  .kind = known ? classes_kind_of(classes, known->store) : 0};
+        struct drain *d = &p->drains[i];
+
+        if (d->drained == now.drained && d->kind == now.kind)
+            continue;
+        *d = now;
+        for (uint32_t k = 0; k < layout_count(classes) && known && known->state == STORE_UP; k++) {
+            const struct layout *l = &classes->layouts[k];
+
+            if (d->drained || !disk_kind_fits(d->kind, l->shape.disks))
+                d->layouts[k] = (struct told_layout){l->id, {[UNIT_ZONE] = zones_of_layout(p, l)}};
         }
-        d->layouts[i] = (struct drained_layout){l->id, zones};
     }
 }
 
-/* Draining a node that is down gives up nothing, so it need keep only what every code promises. */
-static void follow_drains(struct protection *p, struct fsm *state)
+/* The simulated operator never confirms a loss of protection, so only a restore may take back what was promised. */
+static void follow_promises(struct protection *p, struct fsm *state)
 {
-    for (unsigned i = 0; i < p->c->opt.n_store; i++) {
-        const struct fsm_store *known = fsm_store(state, p->c->stripes->nodes[i].store);
-        struct drain *d = &p->drains[i];
+    const struct classes *classes = fsm_groups(state).classes;
+    struct told_layout now[LAYOUTS_MAX] = {0};
 
-        if (d->begun == (known && known->admin == STORE_DRAIN))
-            continue;
-        *d = (struct drain){.begun = !d->begun};
-        if (d->begun && known->state == STORE_UP)
-            begin_drain(p, fsm_groups(state).classes, d);
+    for (uint32_t i = 0; i < layout_count(classes); i++) {
+        const struct survival promised = layout_promised(&classes->layouts[i]);
+        const struct told_layout *earlier = find_layout(p->layouts, classes->layouts[i].id);
+
+        now[i] = (struct told_layout){classes->layouts[i].id, {(int)promised.zones, (int)promised.machines, (int)promised.disks}};
+        for (enum unit kind = 0; kind < UNITS && p->map_epoch / MAP_LEAP == fsm_map_epoch(state) / MAP_LEAP; kind++) {
+            if (now[i].survives[kind] < earlier->survives[kind])
+                cluster_fail(p->c, "promise-lowered: layout %" PRIu64 " now promises to survive the loss of %d %s instead of %d", now[i].id,
+                             now[i].survives[kind], unit_names[kind], earlier->survives[kind]);
+        }
     }
+    memcpy(p->layouts, now, sizeof now);
 }
 
 static void follow_pg(struct protection *p, struct watched_pg *pg, const struct map_pg *map)
@@ -304,7 +336,10 @@ static void follow_pg(struct protection *p, struct watched_pg *pg, const struct 
 
 static void follow_map(struct protection *p, struct fsm *state)
 {
-    for (uint32_t i = 0; i < p->c->opt.pg_count && p->map_epoch != fsm_map_epoch(state); i++) {
+    if (p->map_epoch == fsm_map_epoch(state))
+        return;
+    follow_promises(p, state);
+    for (uint32_t i = 0; i < p->c->opt.pg_count; i++) {
         if (fsm_pg(state, i)->epoch != p->pgs[i].map.epoch || !p->pgs[i].map.n)
             follow_pg(p, &p->pgs[i], fsm_pg(state, i));
     }

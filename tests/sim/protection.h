@@ -11,6 +11,11 @@
 
 enum { PROTECTION_PGS = 128 };
 
+struct told_layout {
+    uint64_t id;
+    int survives[UNITS];
+};
+
 struct protection {
     struct cluster *c;
     struct census *census;
@@ -23,12 +28,11 @@ struct protection {
         uint64_t leaving_at[STORES_MAX];          /* the start of the latest transition that could take the node out of it */
         uint64_t factor_until[PG_VOTERS_MAX + 1]; /* when each earlier replication factor ceased to apply */
     } pgs[PROTECTION_PGS];
+    struct told_layout layouts[LAYOUTS_MAX]; /* what each promises */
     struct drain {
-        bool begun;
-        struct drained_layout {
-            uint64_t id;
-            int zones; /* whose loss all its groups survived when the drain began */
-        } layouts[LAYOUTS_MAX];
+        bool drained;
+        uint32_t kind;
+        struct told_layout layouts[LAYOUTS_MAX]; /* what their worst groups survived when the node was told to leave them */
     } drains[STORES_MAX];
     uint64_t compare_at; /* when status is due to be compared with the disks */
 };

@@ -12,7 +12,7 @@ struct claims {
     struct fsm *state;
     uint64_t since;
     int of_all[UNITS];         /* the losses that all data is said to survive */
-    int machines[LAYOUTS_MAX];   /* the same for the stripes of each layout; -1 if nothing is said */
+    int of_layout[LAYOUTS_MAX][UNITS]; /* the same for the stripes of each layout */
     uint32_t lost;               /* the nodes that all data is said to do without ... */
     const char *lost_claimed_by; /* ... by this command */
     struct holdings passed;      /* the last that have met all claims, ... */
@@ -61,8 +61,12 @@ static void check_version(struct claims *k, struct census_version *v)
     if (st == k->passed_stripe && memcmp(&h, &k->passed, sizeof h) == 0)
         return;
     l = st ? layout_by_id(classes, group_layout(st->key.group)) : NULL;
-    if (!meets_common_claims(k, v, &h) || (l && !meets(k, v, &h, "class list", UNIT_MACHINE, k->machines[l - classes->layouts])))
+    if (!meets_common_claims(k, v, &h))
         return;
+    for (enum unit kind = 0; l && kind < UNITS; kind++) {
+        if (!meets(k, v, &h, "the status of its class", kind, k->of_layout[l - classes->layouts][kind]))
+            return;
+    }
     k->passed = h;
     k->passed_stripe = st;
 }
@@ -78,6 +82,17 @@ static void check_all(struct claims *k)
             }
         }
     }
+}
+
+/* `survives` assumes that all members have their fragments, so it holds only for a cluster that is @at_rest. */
+static void read_layout_claims(const struct meta_status *status, const struct status_layout *l, bool at_rest, int out[UNITS])
+{
+    if (at_rest && l->survives.present) {
+        out[UNIT_ZONE] = (int)l->survives.zones;
+        out[UNIT_MACHINE] = (int)l->survives.machines;
+        out[UNIT_DISK] = (int)l->survives.disks;
+    }
+    out[UNIT_MACHINE] = MAX(out[UNIT_MACHINE], class_machines_survived(status, l->name));
 }
 
 void protection_compare_status(struct protection *p, struct fsm *state, uint64_t since)
@@ -101,7 +116,7 @@ void protection_compare_status(struct protection *p, struct fsm *state, uint64_t
         const struct layout *l = layout_by_id(classes, listed->id);
 
         if (l)
-            k.machines[l - classes->layouts] = class_machines_survived(&status, listed->name);
+            read_layout_claims(&status, listed, since == sim_now(p->c->s), k.of_layout[l - classes->layouts]);
     }
     status_fini(&status);
     check_all(&k);

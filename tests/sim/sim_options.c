@@ -52,7 +52,7 @@ static const struct sim_name fault_names[] = {
     {"cut", FAULT_CUT},             {"full", FAULT_FULL},             {"sync", FAULT_SYNC},
     {"mounts", FAULT_MOUNTS},         {"all", FAULT_ALL},             {"none", 0},
     {"replicas", FAULT_REPLICAS},     {"host", FAULT_HOST},     {"evict", FAULT_EVICT},     {"classes", FAULT_CLASSES},
-    {"machine", FAULT_MACHINE},       {"tight", FAULT_TIGHT},   {0}};
+    {"machine", FAULT_MACHINE},       {"tight", FAULT_TIGHT},   {"kinds", FAULT_KINDS},     {0}};
 static const struct sim_name work_names[] = {
     {"shared", WORK_SHARED}, {"turns", WORK_TURNS}, {"names", WORK_NAMES}, {"scans", WORK_SCANS}, {"walks", WORK_WALKS},
     {"fight", WORK_FIGHT},   {"locks", WORK_LOCKS}, {"quota", WORK_QUOTA}, {"outages", WORK_OUTAGES}, {"all", WORK_ALL},
@@ -187,6 +187,7 @@ static bool swarm_storage(struct cluster_options *o)
     }
     o->faults |= sim_below(&rng, 4) || (o->faults & FAULTS_AGAINST_REPLICAS) ? 0 : FAULT_REPLICAS;
     o->relaxed |= sim_below(&rng, 4) > 0 && classes; /* More data becomes idle, and this pays for the stripes. */
+    o->faults |= sim_below(&rng, 4) == 0 && classes ? FAULT_KINDS : 0;
     o->pg_count = classes || machines ? MIN(o->pg_count, 32U) : o->pg_count;
     return machines;
 }
@@ -353,6 +354,8 @@ static void refuse_ineffective(const struct run_options *o, const struct sim_opt
     if (!b->n_store &&
         (b->faults & (FAULT_MOVE | FAULT_ROT | FAULT_NODES | FAULT_MOUNTS | FAULT_REPLICAS | FAULT_HOST | FAULT_MACHINE | FAULT_TIGHT)))
         command_line_refuse("the faults move, rot, nodes, mounts, replicas, host, machine and tight need storage nodes");
+    if ((b->faults & FAULT_KINDS) && !(b->faults & FAULT_CLASSES))
+        command_line_refuse("the fault kinds has no effect without the fault classes");
     if (b->n_store < b->n && (b->faults & FAULT_CLASSES))
         command_line_refuse("the fault classes needs at least %u storage nodes", b->n);
 }

@@ -43,7 +43,7 @@ CONTRADICTIONS = [
     'sim --faults=none --strike=2', 'sim --swarm --faults=none --cut=2', 'sim --swarm --faults=replicas --hurt=2',
     'sim --faults=replicas,rot', 'sim --clones --work=names', 'sim --relaxed --work=scans', 'sim --actors=2 --work=scans',
     'sim --swarm --work=none --lockers', 'sim --swarm --actors=20', 'sim --metas=0', 'sim --time=0', 'sim --runs=0', 'sim --strike=0',
-    'sim --stores=0 --faults=classes', 'sim --stores=0 --faults=move',
+    'sim --stores=0 --faults=classes', 'sim --stores=0 --faults=move', 'sim --stores=0 --faults=machine', 'sim --faults=kinds',
     *(f'sim --stores=0 --clients=0 {option}' for option in ('--faults=evict', '--kernel', '--work=names')),
     'sim-custody --faults=rot --without=full', 'sim-life --time=7', 'sim-owners --time=0',
     *(f'sim --restores {option}' for option in '--keys --work=names --lockers --clones --relaxed --quota --backups'.split())]
