@@ -32,7 +32,7 @@ static void leader_map(struct fake_leader *f, struct map *m)
     for (int i = 1; i <= STORES; i++) {
         if (f->stores[i])
             m->stores[m->n_stores++] = (struct map_store){f->stores[i], (uint32_t)i, STORE_UP, tc_strdup(f->endpoints[i]),
-                                                          tc_strdup("")};
+                                                          tc_strdup(f->zones[i])};
     }
     m->dead = tc_calloc(4, sizeof(*m->dead));
     memcpy(m->dead, f->dead, sizeof f->dead);

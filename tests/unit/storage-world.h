@@ -26,6 +26,7 @@ struct fake_leader { /* runs on any env */
     bool single; /* one replica makes a quorum */
     uint64_t stores[STORES + 1]; /* by node; 0: not registered */
     char endpoints[STORES + 1][64];
+    char zones[STORES + 1][2];
     uint64_t starts[STORES + 1];
     struct dead_session dead[4];
     uint32_t n_dead;

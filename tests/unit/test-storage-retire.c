@@ -417,6 +417,23 @@ START_TEST(purge_spares_what_a_member_may_lack)
 }
 END_TEST
 
+/* Nodes 1 and 4 are in one zone, so the group needs this node's copy until it has rejoined, although all members have the blocks. */
+START_TEST(purge_spares_what_a_crowded_group_needs)
+{
+    struct chunk_store_stats stats;
+
+    w->leader.zones[1][0] = w->leader.zones[4][0] = 'a';
+    write_at((int[]){LEAVER, 0}, BLOCKS, 1, 5);
+    world_kill(w, LEAVER);
+    move(BEFORE, AFTER);
+    world_place(w, AFTER, BEFORE);
+    world_start(w, LEAVER);
+    world_wait(w, leaver_has_purged);
+    chunk_store_stats(storage_server_chunks(w->server[LEAVER]), &stats);
+    ck_assert_uint_eq(stats.blocks, BLOCKS);
+}
+END_TEST
+
 static void read_from_disk(int node)
 {
     struct chunk_read item = {.key = {map_pg_of(w->map, INO, 0), INO, 0, 0}, .count = BLOCKS, .data = true};
@@ -513,7 +530,7 @@ int main(void)
                             rebuild_after_a_failure_reads_nothing_extra, version_that_a_quorum_disproves,
                             verified_range_has_no_gaps_and_expires, purge_quarantines_what_the_members_have_lost,
                             purge_spares_what_a_member_may_lack, purge_quarantines_nothing_while_a_member_is_down,
-                            no_repair_before_the_purge, truncated_version_is_verified};
+                            no_repair_before_the_purge, truncated_version_is_verified, purge_spares_what_a_crowded_group_needs};
     Suite *suite = suite_create("storage-retire");
     SRunner *runner = srunner_create(suite);
     TCase *tcase = tcase_create("all");

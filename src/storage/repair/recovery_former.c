@@ -83,9 +83,9 @@ static void set_kept(struct recovery *r, uint64_t pg, uint32_t kept)
     f->kept = kept;
 }
 
-/* Whether the members survive less than promised, and more with this node (PROTOCOL 6.14). */
-static bool makes_up_for_members(const struct recovery *r, const struct map_pg *pg)
+bool recovery_makes_up_for_members(const struct storage_server *s, const struct map_pg *pg)
 {
+    const struct recovery *r = s->recovery;
     const struct survival promised = r->has_promised ? r->promised : survival_uniform(pg->quorums.n - 1);
     struct domains nodes[SURVIVAL_MEMBERS_MAX];
     uint64_t stores[SURVIVAL_MEMBERS_MAX];
@@ -94,12 +94,13 @@ static bool makes_up_for_members(const struct recovery *r, const struct map_pg *
     stores[pg->n] = r->s->id.store;
     domains_in_map(r->s->map, stores, pg->n + 1, nodes);
     work_count(WORK_GROUPS, pg->n);
-    return !survival_keeps(survival_of(nodes, pg->n, 1), survival_min(promised, survival_of(nodes, pg->n + 1, 1)));
+    return !survival_keeps(survival_of(nodes, pg->n, 1), survival_min(promised, survival_of(nodes, pg->n + 1, 1))) &&
+           TC_RULE(SPREAD_FIRST);
 }
 
 bool former_must_stay(const struct recovery *r, const struct map_pg *pg)
 {
-    return pg->n_next || pg->n < pg->quorums.n || (TC_RULE(SPREAD_FIRST) && makes_up_for_members(r, pg));
+    return pg->n_next || pg->n < pg->quorums.n || recovery_makes_up_for_members(r->s, pg);
 }
 
 void former_rejoined(struct recovery *r, uint64_t pg)

@@ -51,6 +51,7 @@ struct retire_work {
     struct chunk_read_op read;
     struct chunk_pair pair;
     bool pair_in_use;      /* A member has the same size record. */
+    bool group_is_weak;    /* Fewer than N members are asked, or they survive less than promised without this node. */
     bool any_scarce;       /* Some block is scarce: see is_scarce(). */
     bool stripe_lost;      /* A member has found no stripe for its stubs. */
     bool collecting;       /* This is the pass that collects them. */
@@ -276,8 +277,7 @@ static bool is_scarce(const struct retire_work *w, uint32_t b)
     struct block_verdict v = judge_block(w, b);
     bool can_be_spared = w->own[b].kind == RUN_DATA || w->own[b].kind == RUN_UNKNOWN;
 
-    return w->r->one_suffices && can_be_spared && !v.foreign &&
-           (v.need != RETIRE_NOT_NEEDED || w->r->n_members < w->s->map->pgs[w->r->key.pg].quorums.n);
+    return w->r->one_suffices && can_be_spared && !v.foreign && (v.need != RETIRE_NOT_NEEDED || w->group_is_weak);
 }
 
 static bool any_need(const struct retire_work *w)
@@ -524,6 +524,7 @@ void retire_start(struct retire *r)
     w->pg_epoch = pg->epoch;
     w->barrier = r->s->map->epoch;
     w->read_quorum = heal_sources(pg);
+    w->group_is_weak = r->one_suffices && (r->n_members < pg->quorums.n || recovery_makes_up_for_members(r->s, pg));
     w->task.fn = step;
     ASSERT(r->n_members >= w->read_quorum && r->n_members <= pg->n);
     for (uint32_t i = 0; i < r->n_members; i++) {

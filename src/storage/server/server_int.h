@@ -469,6 +469,8 @@ bool recovery_has_verified(const struct storage_server *s, const struct chunk_ke
 void recovery_beat(const struct storage_server *s, struct store_beat_req *req);
 void recovery_set_draining(struct storage_server *s, bool draining);
 void recovery_set_promised(struct storage_server *s, struct survival promised);
+/* Whether the members of @pg survive less than promised, and more with this node, which is not one of them (PROTOCOL 6.14). */
+bool recovery_makes_up_for_members(const struct storage_server *s, const struct map_pg *pg);
 
 /* scrub.c, scrub_repair.c */
 void scrub_open(struct storage_server *s);
