@@ -304,33 +304,6 @@ static void judge(struct stripe_oracle *o, struct fsm *state)
 
 /* ---- following the metadata ---- */
 
-static bool is_given_up(const struct cluster *c, const struct fsm_store *known)
-{
-    bool running = false;
-
-    for (const struct store *s = c->stores; s < c->stores + c->opt.n_store; s++)
-        running = running || (s->server && s->server->id.store == known->store);
-    return known->state == STORE_REPLACED || (known->admin == STORE_DRAIN && !running);
-}
-
-static void follow_layouts(struct stripe_oracle *o, struct fsm *state)
-{
-    uint32_t n;
-    const struct fsm_store *all = fsm_stores(state, &n);
-
-    for (struct known_stripe *st = o->stripes; st; st = st->hh.next) {
-        if (st->layout_removed || groups_find(fsm_groups(state), st->key.group))
-            continue;
-        st->layout_removed = true;
-        for (const struct fsm_store *known = all; known < all + n; known++) {
-            if (is_given_up(o->c, known))
-                continue;
-            ASSERT(st->n_awaited < ARRAY_SIZE(st->awaited));
-            st->awaited[st->n_awaited++] = known->store;
-        }
-    }
-}
-
 /* A restore begins a new log, under a higher map epoch. */
 struct fsm *stripe_oracle_state(struct stripe_oracle *o)
 {
@@ -341,9 +314,7 @@ struct fsm *stripe_oracle_state(struct stripe_oracle *o)
 
         if (!f || !fsm_has_table(f) || fsm_loading(f) || fsm_map_epoch(f) < o->map_epoch)
             continue;
-        if (fsm_map_epoch(f) > o->map_epoch)
-            follow_layouts(o, f);
-        else if (fsm_applied(f) < o->applied)
+        if (fsm_map_epoch(f) == o->map_epoch && fsm_applied(f) < o->applied)
             continue;
         o->map_epoch = fsm_map_epoch(f);
         o->applied = fsm_applied(f);

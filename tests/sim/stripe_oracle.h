@@ -37,9 +37,6 @@ struct known_stripe {
     bool released;                        /* It has been protected, and Tercet has begun to delete it ... */
     uint64_t released_in;                 /* ... on a node that knew of this pause. */
     uint32_t deleted_by;                  /* the node that gave up its fragment before the last holder had one, or 0 */
-    bool layout_removed;
-    uint32_t n_awaited;
-    uint64_t awaited[STORES_MAX]; /* the data directories that had not been given up at that time */
 };
 
 struct stripe_oracle {

@@ -253,15 +253,6 @@ static const char *why_surplus(const struct audit *a, const struct known_stripe 
     return wanted && wanted != l && !was_dropped_before_restore(a, st) ? "a stripe in the wrong layout" : NULL;
 }
 
-static bool missed_removal(const struct known_stripe *st, uint64_t store)
-{
-    for (uint32_t i = 0; i < st->n_awaited; i++) {
-        if (st->awaited[i] == store)
-            return false;
-    }
-    return st->layout_removed;
-}
-
 static void check_stripe(struct audit *a, const struct known_stripe *st)
 {
     const struct layout *l = layout_by_id(a->classes, group_layout(st->key.group));
@@ -269,9 +260,7 @@ static void check_stripe(struct audit *a, const struct known_stripe *st)
     bool present = false;
 
     for (const struct known_fragment *f = st->fragments; f; f = f->next) {
-        const struct storage_server *s = a->c->stores[f->seen.node - 1].server;
-
-        if (!s || missed_removal(st, s->id.store))
+        if (!a->c->stores[f->seen.node - 1].server)
             continue;
         present = true;
         if (!l)
