@@ -9,7 +9,7 @@ sim_dep = declare_dependency(link_with: sim_lib, include_directories: tests_inc,
 cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster.c', 'command_line.c', 'damage.c', 'guests.c', 'keyring.c', 'lockers.c',
   'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'nemesis_mounts.c',
   'changes.c', 'excuses.c', 'nemesis_evict.c',
-  'hardware.c', 'nemesis_classes.c', 'nemesis_machine.c',
+  'hardware.c', 'holdings.c', 'nemesis_classes.c', 'nemesis_machine.c',
   'nemesis_sync.c', 'kernel.c', 'nemesis_host.c', 'nemesis_move.c', 'nemesis_replicas.c', 'operator.c', 'registers.c', 'restore.c',
   'rules.c', 'workload_scans.c', 'workload_snapshots.c', 'workload_trash.c', 'workload_walks.c', 'turns.c', 'workload.c')
 cluster_lib = static_library('tc_cluster', cluster_sources, include_directories: tests_inc,
@@ -28,7 +28,7 @@ oracle_lib = static_library('oracle', 'oracle.c', 'oracle_probe.c', 'oracle_rete
 
 sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_digests.c', 'check_fence.c', 'check_issued.c', 'check_raft.c', 'coverage.c',
   'check_losses.c', 'check_sessions.c', 'restore_work.c', 'stripe_archive.c', 'stripe_work.c', 'workload_outages.c', 'workload_quota.c',
-  'census.c', 'protection.c', 'protection_status.c', 'holdings.c',
+  'census.c', 'protection.c', 'protection_status.c',
   link_with: [oracle_lib, cluster_lib], include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
 

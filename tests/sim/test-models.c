@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "sim/fake.h"
+#include "sim/holdings.h"
 #include "sim/nemesis.h"
 #include "sim/workload.h"
 #include "unit/seed-offset.h"
@@ -71,6 +72,38 @@ START_TEST(wrong)
 }
 END_TEST
 
+/* Nodes 0 to 2 are on one machine, and the first two share a device. Nodes 3 and 4 are on another, and the last two in one rack. */
+START_TEST(losses_survived)
+{
+    static const struct {
+        struct holdings held;
+        int survives[UNITS];
+    } cases[] = {
+        {{.copies = 0x29}, {2, 2, 2, 2}},
+        {{.copies = 0x61}, {1, 2, 2, 2}},
+        {{.copies = 0x07}, {0, 0, 1, 2}},
+        {{0, 1, {{4, {2, 4, 8, 16, 32, 64}}}}, {1, 1, 2, 2}},
+        {{0, 1, {{4, {1, 2, 4, 8, 32, 64}}}}, {0, 0, 1, 2}},
+        {{0, 1, {{4, {1 | 16, 2, 4, 8, 32, 64}}}}, {1, 1, 2, 2}}, /* A former holder makes up for a crowded group ... */
+        {{16, 1, {{4, {1, 2, 4, 8, 32, 64}}}}, {1, 1, 2, 3}},     /* ... and so does a replica. */
+        {{0, 1, {{2, {1 | 8 | 32}}}}, {-1, -1, -1, -1}},          /* Copies of one fragment do not help ... */
+        {{0, 2, {{2, {1}}, {2, {0, 8}}}}, {-1, -1, -1, -1}},      /* ... and nor do fragments of different stripes. */
+    };
+    struct cluster *c = cluster_new(&(struct cluster_options){
+        .n_store = 7, .hardware = {{1, 1, true, 0}, {1, 1, true, 0}, {1, 1, false, 0}, {2, 2, false, 0}, {2, 2, false, 0},
+                                   {3, 3, false, 0}, {3, 4, false, 0}}});
+
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        for (enum unit kind = 0; kind < UNITS; kind++) {
+            const int found = survived_losses(c, &cases[i].held, kind, 7);
+
+            ck_assert_msg(found == cases[i].survives[kind], "case %zu survives the loss of %d %s", i, found, unit_names[kind]);
+        }
+    }
+    cluster_free(c);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("models");
@@ -82,6 +115,7 @@ int main(void)
     tcase_set_timeout(tc, 60);
     tcase_add_loop_test(tc, right, 1, 1 + (n ? atoi(n) : 4));
     tcase_add_loop_test(tc, wrong, 0, 8);
+    tcase_add_test(tc, losses_survived);
     suite_add_tcase(s, tc);
     srunner_run_all(sr, CK_ENV);
     failed = srunner_ntests_failed(sr);
