@@ -550,6 +550,22 @@ START_TEST(a_long_outage_costs_little)
 }
 END_TEST
 
+/* The node misses the SEAL as a former replica, and then needs no copy, so none of its rows changes. */
+START_TEST(a_rejoining_replica_is_sealed)
+{
+    uint64_t file;
+
+    stripes_start((struct stripes_setup){.k = 2, .m = 1, .after_s = 3});
+    file = file_create("idle", 8);
+    cluster_say_replication(scene.c, (struct replication){2, 2, 1});
+    AWAIT(is_striped(file));
+    await_quiet();
+    cluster_say_replication(scene.c, (struct replication){3, 2, 2});
+    AWAIT(cluster_placed(scene.c));
+    AWAIT(is_sealed(file));
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -559,7 +575,7 @@ int main(void)
         requests_share_the_next_round, a_silent_encoder_is_passed_over, a_long_list_waits_for_free,
         a_long_outage_costs_little, a_salvage_starts_a_walk, nobody_waits_for_an_encoder_with_a_hung_disk,
         a_walk_finds_a_sparse_file_with_history, a_stranded_version_does_not_stall_its_span,
-        a_stranded_version_does_not_keep_a_dead_stripe, truncated_history_is_trimmed_and_not_spread,
+        a_stranded_version_does_not_keep_a_dead_stripe, truncated_history_is_trimmed_and_not_spread, a_rejoining_replica_is_sealed,
     };
 
     return cases_run("finder", tests, ARRAY_SIZE(tests));

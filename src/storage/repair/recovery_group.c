@@ -27,6 +27,7 @@
 #include "storage/repair/copy_batch.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/recovery_int.h"
+#include "storage/stripes/stripes.h"
 
 #define PAGE_MAX 1024
 #define CALL_NS (5 * NS_PER_S)
@@ -268,6 +269,8 @@ static void list_local(struct pg_work *w)
     for (uint32_t i = 0; r == 0 && i < n; i++) {
         if (d[i].damaged)
             scrub_damaged(s, &d[i].key);
+        if (w->kind == WORK_SHED && d[i].blocks)
+            finder_note_kept(s, &d[i].key);
         see(w, &d[i].key, d[i].damaged ? 0 : d[i].digest, 0, true);
     }
     if (r < 0)

@@ -7,6 +7,7 @@
 
 #include "common/wire/groups.h"
 #include "storage/chunks/fragment_store.h"
+#include "storage/stripes/stripe_format.h"
 
 #define SAMPLE_MAX 32U    /* in a batch, while most rounds of the queue fail, or clients come first */
 #define ASIDE_MAX 4U      /* in a batch of rounds that free no replicas, while others are urgent */
@@ -308,6 +309,12 @@ void finder_note(struct storage_server *s, uint64_t ino, uint32_t span)
 {
     if (s->stripes->finder->list)
         (void)span_list_note(s->stripes->finder->list, ino, span, SPAN_URGENT); /* The next walk makes up for a failure. */
+}
+
+void finder_note_kept(struct storage_server *s, const struct chunk_key *key)
+{
+    if (s->stripes->finder->list)
+        (void)span_list_note(s->stripes->finder->list, key->ino, key->index / SPAN_CHUNKS, SPAN_CHANGED);
 }
 
 void finder_scrub_ended(struct storage_server *s, uint64_t at)

@@ -51,6 +51,8 @@ void finder_write_served(struct storage_server *s, uint32_t bytes, uint64_t ns);
 bool finder_has_writers(const struct storage_server *s); /* whether clients are sending it small writes */
 /* Puts a span on this node's work list, so that an encoder looks at it. */
 void finder_note(struct storage_server *s, uint64_t ino, uint32_t span);
+/* Lists a chunk whose bytes a rejoining node has kept as if it had copied them, because it may have missed their SEAL. */
+void finder_note_kept(struct storage_server *s, const struct chunk_key *key);
 
 /* fragment_repair.c */
 /* Whether this node is in C1 of @group, but may lack rows that it should have (PROTOCOL 23.8). */
