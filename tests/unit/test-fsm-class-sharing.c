@@ -264,6 +264,138 @@ START_TEST(snapshots_keep_the_class_of_deleted_files)
 }
 END_TEST
 
+START_TEST(stripes_get_the_safest_code_among_the_users)
+{
+    const uint64_t file = store(dirs[WEAK], "file", SIZE);
+
+    OK(w_link(&w, file, dirs[DEFAULT], "plain"));
+    DUE(file, DEFAULT);
+    ck_assert_uint_eq(fsm_class_of_stripes(w.f, file), ids[WEAK]);
+    (void)noticed(0);
+    (void)copy(file, dirs[WIDE], "copy");
+    ck_assert_uint_eq(fsm_class_of_stripes(w.f, file), ids[WIDE]);
+    ck_assert_uint_eq(noticed(file), 1);
+    OK(w_link(&w, file, dirs[NARROW], "link"));
+    ck_assert_uint_eq(fsm_class_of_stripes(w.f, file), ids[NARROW]);
+    ck_assert_uint_eq(fsm_class_of_stripes(w.f, store(dirs[DEFAULT], "alone", SIZE)), 0);
+}
+END_TEST
+
+START_TEST(a_snapshot_keeps_the_claim_of_a_truncated_clone)
+{
+    const uint64_t first = store(dirs[WEAK], "first", SIZE), second = store(dirs[WEAK], "second", SIZE);
+    const uint64_t clone = copy(first, dirs[NARROW], "clone");
+
+    snapshot(false);
+    OK(w_truncate(&w, clone, 0, 0));
+    (void)settle();
+    DUE(first, NARROW);
+    OK(w_commit(&w, (struct commit_item){.ino = clone, .action = COMMIT_RELEASE}));
+    OK(share(clone, second));
+    assign(WEAK, INO_ROOT); /* All claims are scanned. */
+    (void)settle();
+    DUE(first, NARROW);
+    DUE(second, NARROW);
+    purge(dirs[NARROW], "clone", clone);
+    (void)settle();
+    DUE(first, NARROW);
+    (void)noticed(0);
+    snapshot(true);
+    (void)settle();
+    DUE(first, WEAK);
+    DUE(second, WEAK);
+    ck_assert_uint_eq(noticed(first), 1);
+    ck_assert_uint_eq(class_rows(), 0);
+}
+END_TEST
+
+START_TEST(the_trash_keeps_the_claim_of_a_truncated_clone)
+{
+    const uint64_t file = store(dirs[WEAK], "file", SIZE), clone = copy(file, dirs[NARROW], "clone");
+
+    OK(REQUEST(MSG_TRASH, trash_req, .op = TRASH_KEEP, .dir = INO_ROOT, .keep = 3600));
+    OK(w_truncate(&w, clone, 0, 0));
+    ck_assert_uint_eq(w.f->trash_names, 1);
+    (void)settle();
+    DUE(file, NARROW);
+}
+END_TEST
+
+/* Loads all rows into a new cluster, but not the snapshots. */
+static void restore(void)
+{
+    struct world old = w;
+    struct genesis g = *fsm_genesis(old.f);
+    struct kv_iter *it = kv_iter_new(old.kv, NULL, slice_of("a", 1), slice_of("\xff", 1));
+    struct kv_value meta = {0};
+    uint64_t seq = 0;
+
+    w = (struct world){.snapshots = true};
+    world_open(&w, false);
+    g.loading = true;
+    OK(world_apply(&w, CMD_GENESIS, &genesis_schema, &g));
+    OK(APPLY(CMD_LEVEL, cmd_level, .level = LEVEL_NOW));
+    for (; kv_iter_valid(it); kv_iter_next(it)) {
+        const struct slice k = kv_iter_key(it), v = kv_iter_value(it);
+        const uint32_t size = (uint32_t)(8 + k.len + v.len);
+        uint8_t *row = tc_malloc(size);
+        struct rowbuf b = {row, row + size, false};
+
+        put_u32(&b, (uint32_t)k.len);
+        put_u32(&b, (uint32_t)v.len);
+        put_bytes(&b, k.data, k.len);
+        put_bytes(&b, v.data, v.len);
+        fsm_row_restore(k, row + 8 + k.len, v.len);
+        OK(APPLY(CMD_LOAD, load_req, .id = 1, .seq = ++seq, .step = LOAD_ROWS, .rows = {row, size}));
+        free(row);
+    }
+    kv_iter_free(it);
+    OK(kv_get(old.kv, slice_of("a", 1), &meta));
+    OK(APPLY(CMD_LOAD, load_req, .id = 1, .seq = ++seq, .step = LOAD_END, .rows = {meta.data, (uint32_t)meta.len}));
+    kv_value_free(&meta);
+    world_close(&old);
+}
+
+START_TEST(a_restore_without_snapshots_ends_their_claims)
+{
+    const uint64_t file = store(dirs[WEAK], "file", SIZE), deleted = copy(file, dirs[NARROW], "deleted");
+
+    (void)copy(file, dirs[WIDE], "kept");
+    snapshot(false);
+    purge(dirs[NARROW], "deleted", deleted);
+    (void)settle();
+    DUE(file, NARROW);
+    restore();
+    (void)settle();
+    DUE(file, WIDE);
+}
+END_TEST
+
+START_TEST(a_clone_into_the_default_class_is_counted_or_refused)
+{
+    const uint64_t tree = make(dirs[WIDE], "tree", S_IFDIR), file = store(tree, "file", SIZE);
+    struct clone_tree_res res = {.more = true};
+    uint64_t coded = 0;
+    uint32_t slot;
+
+    (void)store(tree, "small", BLOCK_SIZE);
+    while (res.more) {
+        OK(REQUEST(MSG_CLONE_TREE, clone_tree_req, .from = tree, .to = dirs[DEFAULT], .name = wire_str_of("tree"), .id = res.id));
+        OK(wire_decode(slice_of(w.res.body->data, w.res.body->len), &clone_tree_res_schema, &w.a, &res));
+        coded += res.coded;
+    }
+    ck_assert_uint_eq(coded, 1);
+    snapshot(false);
+    slot = snapshot_live(w.f, fsm_snapshots_made(w.f))->slot;
+    for (enum rank rank = NARROW; rank <= DEFAULT; rank++) {
+        (void)store(dirs[rank], "file", SIZE);
+        ck_assert_int_eq(REQUEST(MSG_TRASH, trash_req, .op = TRASH_RESTORE, .replace = true, .dir = dirs[rank], .to = dirs[rank],
+                                 .name = wire_str_of("file"), .version = view_ino(slot, file), .version_dir = view_ino(slot, tree)),
+                         rank == DEFAULT ? -TC_E_OPNOTSUPP : 0);
+    }
+}
+END_TEST
+
 START_TEST(previous_versions_claim_nothing)
 {
     const uint64_t file = store(dirs[WIDE], "file", SIZE);
@@ -541,12 +673,13 @@ static void judge(void)
     notices_read = state.notices;
 }
 
-START_TEST(random_histories)
+/* With @restarts, the server forgets its caches before every operation. */
+static void run_history(int seed, bool restarts)
 {
     char name[16];
 
     memset(&m, 0, sizeof(m));
-    m.random = (uint64_t)_i;
+    m.random = (uint64_t)seed;
     for (int d = 0; d < DIRS; d++) {
         m.dirs[d].ino = make(INO_ROOT, name_of('d', d, name), S_IFDIR);
         m.dirs[d].parent = m.dirs[d].rank = -1;
@@ -556,6 +689,8 @@ START_TEST(random_histories)
     for (int s = 0; s < SLOTS; s++)
         m.slots[s].file = -1;
     for (int i = 0; i < OPERATIONS; i++) {
+        if (restarts)
+            world_reopen(&w);
         random_operation();
         if (i % 40 == 39) { /* Directories that have their own class would stop all inheritance. */
             for (int d = 2; d < DIRS; d++) {
@@ -578,6 +713,32 @@ START_TEST(random_histories)
     (void)settle();
     ck_assert_uint_eq(class_rows(), 0);
 }
+
+START_TEST(random_histories)
+{
+    run_history(_i, false);
+}
+END_TEST
+
+START_TEST(restarts_change_no_row)
+{
+    struct world first;
+    struct kv_iter *a, *b;
+
+    run_history(0, false);
+    first = w;
+    start();
+    run_history(0, true);
+    ck_assert_uint_eq(w.index, first.index);
+    a = kv_iter_new(first.kv, NULL, slice_of("b", 1), slice_of("\xff", 1));
+    b = kv_iter_new(w.kv, NULL, slice_of("b", 1), slice_of("\xff", 1));
+    for (; kv_iter_valid(a) && kv_iter_valid(b); kv_iter_next(a), kv_iter_next(b))
+        ck_assert(slice_cmp(kv_iter_key(a), kv_iter_key(b)) == 0 && slice_cmp(kv_iter_value(a), kv_iter_value(b)) == 0);
+    ck_assert(!kv_iter_valid(a) && !kv_iter_valid(b));
+    kv_iter_free(a);
+    kv_iter_free(b);
+    world_close(&first);
+}
 END_TEST
 
 int main(void)
@@ -588,7 +749,10 @@ int main(void)
                                   previous_versions_claim_nothing, trees_keep_their_class_outside_the_namespace,
                                   an_upload_has_no_class_until_it_is_renamed, many_clones_cost_no_more_than_one,
                                   only_large_files_that_change_their_class_are_noticed, a_node_that_has_missed_notices_walks,
-                                  an_upgrade_counts_older_clones_and_links};
+                                  an_upgrade_counts_older_clones_and_links, stripes_get_the_safest_code_among_the_users,
+                                  a_snapshot_keeps_the_claim_of_a_truncated_clone, the_trash_keeps_the_claim_of_a_truncated_clone,
+                                  a_restore_without_snapshots_ends_their_claims, a_clone_into_the_default_class_is_counted_or_refused,
+                                  restarts_change_no_row};
     Suite *suite = suite_create("fsm-class-sharing");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

@@ -32,6 +32,11 @@ bool class_name_valid(struct wire_str name)
     return true;
 }
 
+bool class_name_is_coded(struct wire_str name)
+{
+    return name.n && (name.n != strlen(CLASS_DEFAULT_NAME) || memcmp(name.p, CLASS_DEFAULT_NAME, name.n) != 0);
+}
+
 bool holders_keep_positions(const struct map_pg *group, const uint64_t *next, uint32_t n)
 {
     if (n != group->n)
@@ -81,6 +86,22 @@ const struct layout *layout_of_class(const struct classes *c, uint64_t class_id)
             return &c->layouts[i];
     }
     return NULL;
+}
+
+/* The default class has more replicas than any other has parity fragments, so it comes first. */
+uint64_t class_safer(const struct classes *c, uint64_t a, uint64_t b)
+{
+    const struct layout *x = layout_of_class(c, a), *y = layout_of_class(c, b);
+
+    if (a == CLASS_DEFAULT || b == CLASS_DEFAULT)
+        return CLASS_DEFAULT;
+    if (!x || !y)
+        return x ? a : y ? b : 0;
+    if (x->shape.m != y->shape.m)
+        return x->shape.m > y->shape.m ? a : b;
+    if (x->shape.k != y->shape.k)
+        return x->shape.k < y->shape.k ? a : b;
+    return MIN(a, b);
 }
 
 static struct node_kind record_of(const struct classes *c, uint64_t store)

@@ -17,6 +17,7 @@ enum {
     CLASS_DEFAULT = 1, /* the number of the class that the placement table serves */
 };
 #define CLASS_DEFAULT_NAME "default"
+#define UNSTRIPED_MAX (UINT64_C(64) << 10) /* Files of up to this size stay in the default class. */
 
 /* DISK_ANY is no restriction in a class, and an unknown kind in a node. */
 enum disk_kind { DISK_ANY, DISK_SSD, DISK_HDD, DISK_KINDS };
@@ -127,6 +128,7 @@ const char *disk_kind_name(uint32_t kind);
 bool shape_valid(struct layout_shape s);
 /* A name consists of lowercase letters, digits, hyphens and underscores, and begins with a letter. */
 bool class_name_valid(struct wire_str name);
+bool class_name_is_coded(struct wire_str name); /* It names another class than the default one. */
 /* Whether the @n nodes of @next are distinct and fill the group, and each that is a member already stays at its position. */
 bool holders_keep_positions(const struct map_pg *group, const uint64_t *next, uint32_t n);
 
@@ -135,6 +137,8 @@ const struct storage_class *class_by_id(const struct classes *c, uint64_t id);
 const struct storage_class *class_by_name(const struct classes *c, struct wire_str name);
 const struct layout *layout_by_id(const struct classes *c, uint64_t id);
 const struct layout *layout_of_class(const struct classes *c, uint64_t class_id); /* the open one */
+/* Returns the safer of two classes (PROTOCOL 23.5). One that is 0 or has been removed counts as none. */
+uint64_t class_safer(const struct classes *c, uint64_t a, uint64_t b);
 
 static inline uint32_t layout_count(const struct classes *c)
 {

@@ -852,7 +852,8 @@ WIRE_DECLARE(clone_tree_req, CLONE_TREE_REQ)
     F(boolean, more, 2, false)                                                                 \
     F(u64, files, 3, false) F(u64, dirs, 4, false) F(u64, bytes, 5, false) /* of this step */  \
     F(u32, status, 6, false) /* it cannot go on, for ... */                                    \
-    F(u64, dir, 7, false) F(str, name, 8, false) /* ... this name of the source */
+    F(u64, dir, 7, false) F(str, name, 8, false) /* ... this name of the source */ \
+    F(u64, coded, 9, false) /* the files of this step that are in the class default, but share the blocks of another */
 WIRE_DECLARE(clone_tree_res, CLONE_TREE_RES)
 
 /* ---- advisory locks (locks.h, PROTOCOL 9.2) ----------------------------------------------------------------- */
@@ -1534,7 +1535,8 @@ WIRE_DECLARE(store_beat_res, STORE_BEAT_RES)
 #define INO_CHECK_REQ(F, S, L)                                                                 \
     F(u64s, inos, 1, true)                                                                     \
     F(u64, map_epoch, 10, false) /* durable at a store that will delete what the answer allows (PROTOCOL 17.5); 0: not stated */ \
-    F(boolean, classes, 11, false) /* Asks for the storage classes too. */
+    F(boolean, classes, 11, false) /* Asks for the storage classes too. */ \
+    F(boolean, for_round, 12, false) /* An encoder asks about one inode, and wants its stripe_class. */
 WIRE_DECLARE(ino_check_req, INO_CHECK_REQ)
 #define INO_TRIM(F, S, L)                                                                      \
     F(u32, at, 1, true) /* which of the inodes asked for */                                    \
@@ -1558,7 +1560,8 @@ WIRE_DECLARE(ino_facts, INO_FACTS) /* what the repair of a chunk needs to know a
     L(ino_kept, kept, 4, false)                                                                \
     F(u32, made, 5, false) /* so many snapshots had been made */                               \
     L(ino_facts, facts, 10, false) /* one item, if the request names a single inode and that is alive */ \
-    F(u64s, classes, 11, false) /* of the first inodes, as many as the work budget allows (PROTOCOL 23.5) */
+    F(u64s, classes, 11, false) /* of the first inodes, as many as the work budget allows (PROTOCOL 23.5) */ \
+    F(u64, stripe_class, 12, false) /* of an inode of the class default: the safest other class among its users, or 0 */
 WIRE_DECLARE(ino_check_res, INO_CHECK_RES)
 
 /* ---- data: anyone -> store -------------------------------------------------------------------------------------- */

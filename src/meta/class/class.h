@@ -8,8 +8,6 @@
 #include "common/wire/class_preview.h"
 #include "meta/feature.h"
 
-#define UNSTRIPED_MAX (UINT64_C(64) << 10) /* Files of up to this size stay in the default class. */
-
 struct class_notices_res;
 struct dir_settings;
 struct inode;
@@ -66,16 +64,25 @@ bool fsm_class_uses(struct fsm *f, uint64_t ino, unsigned kinds);
 uint64_t fsm_class_of(struct fsm *f, uint64_t ino);
 /* The class that the blocks of @ino are to have, for its clones too, in the form of ino_check_res.classes. */
 uint64_t fsm_class_due(struct fsm *f, uint64_t ino);
+/* The safest class other than the default one among the users of those blocks, or 0. */
+uint64_t fsm_class_of_stripes(struct fsm *f, uint64_t ino);
 /* Whether the empty file @in could not get its class if it shared the @size bytes of @file. */
 bool class_forbids_clone(struct fsm *f, const struct inode *in, uint64_t file, uint64_t size);
+/* The same for a new file in @dir. */
+bool class_forbids_clone_into(struct fsm *f, const struct inode *dir, uint64_t file, uint64_t size);
+/* @version is the previous content of @in, which is being truncated. */
+void class_version_kept(struct fsm *f, struct inode *version, const struct inode *in);
 
 /* ---- fsm_reclassify.c ---- */
 
 /* Call these after @in has got a name in @to, and after it has lost one in @dir. @from is NULL unless it has moved. */
 void class_name_added(struct fsm *f, struct inode *in, const struct inode *from, const struct inode *to);
 void class_link_changed(struct fsm *f, const struct inode *in, const struct inode *dir, bool was_listed);
-/* The inode has lost its base, or one of its pre-images. */
+/* The inode has lost one of its pre-images, or is a frozen state that the last pre-image has released. */
 void class_released(struct fsm *f, uint64_t ino);
+void class_base_dropped(struct fsm *f, uint64_t ino, uint64_t state);
+/* The class of a directory that is not empty has been set, or the metadata has been restored without its snapshots. */
+void reclassify_all(struct fsm *f);
 /* Call this at the end of every entry, before usage_finish(). */
 void reclassify_finish(struct fsm *f);
 int op_reclassify(struct fsm *f, const struct empty_msg *cmd);

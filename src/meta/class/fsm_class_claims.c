@@ -15,38 +15,21 @@ struct claim {
     uint32_t n;
 };
 
-/* ---- The order of classes ---- */
-
-/* Either may be 0 for none. The default class has more replicas than any other has parity fragments, so it comes first. */
-static uint64_t safer(const struct fsm *f, uint64_t a, uint64_t b)
-{
-    struct layout_shape x, y;
-
-    if (!a || !b)
-        return MAX(a, b);
-    if (a == CLASS_DEFAULT || b == CLASS_DEFAULT)
-        return CLASS_DEFAULT;
-    x = layout_of_class(f->classes, a)->shape;
-    y = layout_of_class(f->classes, b)->shape;
-    if (x.m != y.m)
-        return x.m > y.m ? a : b;
-    if (x.k != y.k)
-        return x.k < y.k ? a : b;
-    return MIN(a, b);
-}
-
 /* ---- Tallies: pairs of a class, which may have been removed since, and a count that is not 0 ---- */
 
-/* Returns 0 if there are no such claims. */
-static uint64_t tally_safest(struct fsm *f, enum class_row tally, uint64_t file)
+/* Ignores the claims of the class @except, and returns 0 if there are no others. */
+static uint64_t tally_safest(struct fsm *f, enum class_row tally, uint64_t file, uint64_t except)
 {
     struct kv_value row = {0};
     uint64_t safest = 0;
 
     if (row_get(f, class_key(tally, file), &row) < 0)
         return 0;
-    for (struct rowget g = rowget_of(value_slice(&row)); g.p < g.end && !g.bad; (void)get_u64(&g))
-        safest = safer(f, safest, class_resolve(f, get_u64(&g)));
+    for (struct rowget g = rowget_of(value_slice(&row)); g.p < g.end && !g.bad; (void)get_u64(&g)) {
+        const uint64_t id = class_resolve(f, get_u64(&g));
+
+        safest = id == except ? safest : class_safer(f->classes, safest, id);
+    }
     kv_value_free(&row);
     return safest;
 }
@@ -166,7 +149,7 @@ static bool claim_replace(struct reclassify *r, uint64_t ino, uint64_t dir, cons
 
 static uint64_t class_of_names(struct fsm *f, const struct inode *in)
 {
-    return safer(f, class_of_home(f, in), in->listed ? tally_safest(f, ROW_LINKS, in->ino) : 0);
+    return class_safer(f->classes, class_of_home(f, in), in->listed ? tally_safest(f, ROW_LINKS, in->ino, 0) : 0);
 }
 
 void claim_link(struct reclassify *r, uint64_t ino, uint64_t dir, bool listed)
@@ -183,31 +166,62 @@ void claim_link(struct reclassify *r, uint64_t ino, uint64_t dir, bool listed)
         claim_clone(r, ino, in);
 }
 
-/* An upload has no class yet, and a previous version never had a name. They would claim the class of the root by accident. */
+/* An upload has no class yet, and most previous versions have none. They would claim the class of the root by accident. */
 static bool has_class(struct fsm *f, const struct inode *in)
 {
     return in->home ? !holds_uploads(f, fsm_inode_get(f, in->home)) : in->version || in->class_id;
+}
+
+/* A clone's claim would otherwise end with its base, although the previous version still uses that. */
+void class_version_kept(struct fsm *f, struct inode *version, const struct inode *in)
+{
+    if (claims_enabled(f) && in->base.state && has_class(f, in))
+        version->class_id = class_of_names(f, in);
+}
+
+static struct claim claim_on_chain(struct reclassify *r, uint64_t state, uint64_t class_id)
+{
+    struct claim c = {.class_id = class_id};
+    struct inode room;
+
+    for (const struct inode *in = inode_peek(r->f, state, &room); in && c.n < BASES_MAX;) {
+        c.files[c.n++] = in->state.file;
+        in = in->base.state ? inode_peek(r->f, in->base.state, &room) : NULL;
+    }
+    work_spend(&r->budget, WORK_ROWS, c.n);
+    return c;
+}
+
+/* The clone may get any number of other bases while the snapshots last, so its own row cannot hold this claim. */
+void claim_retain(struct reclassify *r, uint64_t ino, uint64_t state)
+{
+    struct inode room;
+    const struct inode *in = inode_peek(r->f, state, &room);
+    struct claim old, c;
+
+    in = in && in->state.kept_rows ? inode_peek(r->f, ino, &room) : NULL;
+    if (!in || !has_class(r->f, in))
+        return;
+    old = claim_get(r, state, 0);
+    c = claim_on_chain(r, state, class_safer(r->f->classes, class_of_names(r->f, in), old.n ? class_resolve(r->f, old.class_id) : 0));
+    (void)claim_replace(r, state, 0, &old, &c);
 }
 
 void claim_clone(struct reclassify *r, uint64_t ino, const struct inode *clone)
 {
     const struct claim old = claim_get(r, ino, 0);
     struct claim c = {0};
-    struct inode room;
 
-    if (!clone && old.class_id) {
+    if (clone && clone->state.file) {
+        c = clone->state.kept_rows ? old : c;
+    } else if (!clone && old.class_id) {
         const uint64_t retained = class_of_retained(r->f, ino);
 
         work_spend(&r->budget, WORK_ITERATORS, 8);
         c = retained ? old : c;
         c.class_id = retained;
     } else if (clone && clone->base.state && (old.class_id || has_class(r->f, clone))) {
-        for (const struct inode *in = inode_peek(r->f, clone->base.state, &room); in && c.n < BASES_MAX;) {
-            c.files[c.n++] = in->state.file;
-            in = in->base.state ? inode_peek(r->f, in->base.state, &room) : NULL;
-        }
-        work_spend(&r->budget, WORK_ROWS, c.n);
-        c.class_id = class_of_names(r->f, clone);
+        c = claim_on_chain(r, clone->base.state, class_of_names(r->f, clone));
     }
     (void)claim_replace(r, ino, 0, &old, &c);
 }
@@ -246,21 +260,45 @@ uint64_t fsm_class_due(struct fsm *f, uint64_t ino)
     if (!f->classes || ino_is_view(ino))
         return fsm_class_of(f, ino);
     in = inode_peek(f, ino, &room);
-    clones = tally_safest(f, ROW_CLONES, ino);
+    clones = tally_safest(f, ROW_CLONES, ino, 0);
     if (claims_enabled(f)) {
         const struct reclassify_progress p = reclassify_progress(f);
 
         if (claims_outdated(&p) && (clones || (in && in->listed) || (p.scan == SCAN_INODES && has_states(f, ino))))
             return CLASS_PROVISIONAL;
     }
-    id = safer(f, clones, in ? class_of_names(f, in) : class_of_retained(f, ino));
+    id = class_safer(f->classes, clones, in ? class_of_names(f, in) : class_of_retained(f, ino));
     if (!id) /* If nothing says who uses the blocks, they stay as they are. */
         return has_states(f, ino) ? CLASS_DEFAULT : class_of_dir(f, NULL);
     return in && in->home && holds_uploads(f, fsm_inode_get(f, in->home)) ? id | CLASS_PROVISIONAL : id;
 }
 
+uint64_t fsm_class_of_stripes(struct fsm *f, uint64_t ino)
+{
+    struct inode room;
+    const struct inode *in;
+    uint64_t own, others;
+
+    if (!claims_enabled(f) || ino_is_view(ino))
+        return 0;
+    in = inode_peek(f, ino, &room);
+    own = !in ? class_of_retained(f, ino) : has_class(f, in) ? class_of_home(f, in) : 0;
+    others = class_safer(f->classes, tally_safest(f, ROW_CLONES, ino, CLASS_DEFAULT), tally_safest(f, ROW_LINKS, ino, CLASS_DEFAULT));
+    return own == CLASS_DEFAULT ? others : class_safer(f->classes, own, others);
+}
+
+static bool may_be_coded(struct fsm *f, uint64_t file, uint64_t size)
+{
+    return claims_enabled(f) && size > UNSTRIPED_MAX && fsm_class_of(f, file) != CLASS_DEFAULT;
+}
+
 bool class_forbids_clone(struct fsm *f, const struct inode *in, uint64_t file, uint64_t size)
 {
-    return claims_enabled(f) && size > UNSTRIPED_MAX && in->home && has_class(f, in) && class_of_names(f, in) == CLASS_DEFAULT &&
-           fsm_class_of(f, file) != CLASS_DEFAULT;
+    return may_be_coded(f, file, size) && in->home && class_of_names(f, in) == CLASS_DEFAULT &&
+           !holds_staged_files(f, fsm_inode_get(f, in->home));
+}
+
+bool class_forbids_clone_into(struct fsm *f, const struct inode *dir, uint64_t file, uint64_t size)
+{
+    return may_be_coded(f, file, size) && class_of_dir(f, dir) == CLASS_DEFAULT;
 }

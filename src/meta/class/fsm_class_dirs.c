@@ -5,6 +5,7 @@
 
 #define UPLOADS_NAME ".tercet" /* in the root, or in the top directory of a share */
 enum { UPLOADS_DEPTH = 3 };    /* The deepest files are those in .tercet/s3/ID. */
+enum { STAGED_DEPTH = 64 };    /* A tree that the gateway copies there may be deeper, but such files are then not cloned. */
 enum { RETAINED_DEPTH = 32 };  /* Below more deleted directories than this, a deleted file stays as it is. */
 
 /* Clients do not cache a directory's class, so this recalls no lease. */
@@ -93,11 +94,11 @@ bool fsm_class_uses(struct fsm *f, uint64_t ino, unsigned kinds)
     return id == CLASS_DEFAULT && is_among(f->classes->default_disks, kinds);
 }
 
-bool holds_uploads(struct fsm *f, const struct inode *dir)
+static bool is_below_uploads(struct fsm *f, const struct inode *dir, unsigned depth_max)
 {
     struct dslot slot;
 
-    for (unsigned depth = 0; dir && dir->home && depth < UPLOADS_DEPTH; depth++) {
+    for (unsigned depth = 0; dir && dir->home && depth < depth_max; depth++) {
         const struct inode *home = fsm_inode_get(f, dir->home);
 
         if (ino_share(dir->ino) != ino_share(dir->home))
@@ -107,6 +108,16 @@ bool holds_uploads(struct fsm *f, const struct inode *dir)
         dir = home;
     }
     return false;
+}
+
+bool holds_uploads(struct fsm *f, const struct inode *dir)
+{
+    return is_below_uploads(f, dir, UPLOADS_DEPTH);
+}
+
+bool holds_staged_files(struct fsm *f, const struct inode *dir)
+{
+    return is_below_uploads(f, dir, STAGED_DEPTH);
 }
 
 /* A tree that enters the trash whole gets the root as its parent, so it could no longer inherit its class. */

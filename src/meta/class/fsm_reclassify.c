@@ -13,7 +13,7 @@ enum { NOTICES_PER_REPLY = 512 };
 enum change_kind {
     CHANGE_MOVED,        /* @ino has another directory. @changed says whether it may have another class too. */
     CHANGE_LINK,         /* @ino has gained or lost a name in @dir. @changed says whether TAB_NAMES has that row now. */
-    CHANGE_RELEASED,     /* @ino has lost its base, or a pre-image. */
+    CHANGE_RELEASED,     /* @ino has lost a pre-image, or its base, which @dir then names. */
     CHANGE_CLASS_IS_SET,
 };
 
@@ -176,6 +176,11 @@ void class_released(struct fsm *f, uint64_t ino)
     record(f, (struct class_change){.kind = CHANGE_RELEASED, .ino = ino});
 }
 
+void class_base_dropped(struct fsm *f, uint64_t ino, uint64_t state)
+{
+    record(f, (struct class_change){.kind = CHANGE_RELEASED, .ino = ino, .dir = state});
+}
+
 void reclassify_all(struct fsm *f)
 {
     record(f, (struct class_change){.kind = CHANGE_CLASS_IS_SET});
@@ -213,6 +218,8 @@ static void follow_change(struct reclassify *r, const struct class_change *c)
         claim_link(r, c->ino, c->dir, c->changed);
         break;
     case CHANGE_RELEASED: /* Only a later entry can tell which pre-images are left. */
+        if (c->dir)
+            claim_retain(r, c->ino, c->dir);
         if (claim_exists(r->f, c->ino, 0))
             task_add(r, c->ino, false);
         if (has_claiming_clones(r->f, c->ino) && !inode_peek(r->f, c->ino, &room))

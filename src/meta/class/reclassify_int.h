@@ -54,6 +54,8 @@ uint64_t class_of_home(struct fsm *f, const struct inode *in);
 uint64_t class_of_retained(struct fsm *f, uint64_t ino);
 /* Whether the files in @dir, which may be NULL, are uploads. */
 bool holds_uploads(struct fsm *f, const struct inode *dir);
+/* The same, but it also covers the trees that the gateway is copying, and costs more. */
+bool holds_staged_files(struct fsm *f, const struct inode *dir);
 
 /* ---- fsm_class_claims.c ---- */
 
@@ -64,6 +66,8 @@ bool has_claiming_clones(struct fsm *f, uint64_t file);
 /* These bring a claim up to date. @listed says whether TAB_NAMES has the row. A clone is NULL if it no longer exists. */
 void claim_link(struct reclassify *r, uint64_t ino, uint64_t dir, bool listed);
 void claim_clone(struct reclassify *r, uint64_t ino, const struct inode *clone);
+/* The clone @ino has dropped its base @state. If snapshots still see that, the state takes over the claim. */
+void claim_retain(struct reclassify *r, uint64_t ino, uint64_t state);
 
 /* ---- fsm_reclassify.c ---- */
 
@@ -72,5 +76,3 @@ struct reclassify_progress reclassify_progress(struct fsm *f);
 bool claims_outdated(const struct reclassify_progress *p);
 /* Tells the storage nodes that the class of @ino may have changed. With 0, that of any file may have. */
 void notice_add(struct reclassify *r, uint64_t ino);
-/* The class of a directory that is not empty has been set. */
-void reclassify_all(struct fsm *f);

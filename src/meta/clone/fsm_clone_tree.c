@@ -186,6 +186,7 @@ static int name_clone(struct fsm *f, struct cloning *w, struct inode *dir, struc
     in = linked ? fsm_inode_get(f, linked) : inode_clone(f, w, from);
     if (!in)
         return -TC_E_LIMIT;
+    w->res.coded += !linked && S_ISREG(in->mode) && class_forbids_clone_into(f, w->root, ino, in->size);
     name_put(f, dir, slot.cookie, name, in);
     return 0;
 }

@@ -290,7 +290,7 @@ void base_drop(struct fsm *f, struct inode *in)
     if (f->snapshots)
         preimage_save_inode(f, in); /* The pre-image must take its reference before this one is dropped. */
     in->base = (struct inode_base){0};
-    class_released(f, in->ino);
+    class_base_dropped(f, in->ino, state->ino);
     state->state.holders--;
     state_left(f, state);
 }
@@ -305,6 +305,8 @@ void base_row_kept(struct fsm *f, struct slice row, bool kept)
     if (!state)
         return;
     state->state.kept_rows += kept ? 1 : UINT64_MAX;
+    if (!state->state.kept_rows)
+        class_released(f, state->ino);
     state_left(f, state);
 }
 

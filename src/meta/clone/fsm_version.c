@@ -8,6 +8,7 @@
  * goes. Whenever the retention asks for a version and none can be kept, the truncate still succeeds, and an FSM_VERSION_LOST effect tells
  * the leader why.
  */
+#include "meta/class/class.h"
 #include "meta/clone/clone_int.h"
 
 #include <inttypes.h>
@@ -130,7 +131,7 @@ static enum fsm_refusal version_keep(struct fsm *f, struct inode *dir, struct in
 {
     bool bounded = fsm_level(f) >= LEVEL_RETENTION && !clone_unmodified(f, in); /* an unwritten clone adds no state */
     enum fsm_refusal why;
-    struct inode *state = state_keep(f, in->ino, in, STATE_VERSION, NULL, &why);
+    struct inode *state = state_keep(f, in->ino, in, STATE_VERSION, NULL, &why), *old;
     char room[NAME_LEN_MAX];
     struct wire_str name;
 
@@ -139,7 +140,9 @@ static enum fsm_refusal version_keep(struct fsm *f, struct inode *dir, struct in
     name = dslot_name(f, dir, in, room);
     if (!name.n)
         name = (struct wire_str){room, (uint32_t)snprintf(room, sizeof(room), "inode-%" PRIu64, in->ino)};
-    trash_take(f, dir, name, version_new(f, in, state), &(struct deletion){.version = true, .by = by});
+    old = version_new(f, in, state);
+    class_version_kept(f, old, in);
+    trash_take(f, dir, name, old, &(struct deletion){.version = true, .by = by});
     trash_added(dir); /* if the directory goes next, it comes back with the file, not with this */
     if (bounded) {
         state_version_set(f, state, dir->ino, f->trash_id);

@@ -10,6 +10,7 @@
  * way unless the user owns it or is root, it was cleanly closed, it is outside any share (a directory with its own keys), and clones are
  * enabled and within their limits.
  */
+#include "meta/class/class.h"
 #include "meta/clone/clone_int.h"
 #include "meta/retention/retention.h"
 
@@ -58,7 +59,8 @@ static const struct inode *snapshot_version(struct fsm *f, const struct trash_re
         ino_count(slot.ino) != ino_count(req->version))
         return NULL;
     in = inode_peek(f, req->version, &r->view);
-    if (!in || in->has_lease || in->unclean_from || !trash_is_owner(in, req->uid))
+    if (!in || in->has_lease || in->unclean_from || !trash_is_owner(in, req->uid) ||
+        class_forbids_clone_into(f, r->dir, ino_count(in->ino), in->size))
         return NULL;
     return in->size && state_refusal(f, ino_count(in->ino), in, STATE_COPY) ? NULL : in;
 }

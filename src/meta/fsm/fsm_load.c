@@ -155,6 +155,8 @@ static int load_end(struct fsm *f, const struct load_req *req)
         io_fail(f, r); /* the rows are in the store, and wrong: no member can go on */
         return r;
     }
+    if (!with_snapshots(f, req)) /* Some claims may have rested on them. */
+        reclassify_all(f);
     f->loading = 0;
     return 0;
 }

@@ -404,6 +404,8 @@ static void classes_of_inos(struct meta_server *s, const struct ino_check_req *r
     classes->items = wire_arena_alloc(&s->arena, (req->inos.n + 1) * sizeof(*classes->items));
     for (; classes->items && classes->n < req->inos.n && work_left(&budget); classes->n++)
         classes->items[classes->n] = fsm_class_due(s->fsm, req->inos.items[classes->n]);
+    if (req->for_round && classes->n == 1 && (classes->items[0] & ~CLASS_PROVISIONAL) == CLASS_DEFAULT)
+        res->stripe_class = fsm_class_of_stripes(s->fsm, req->inos.items[0]);
 }
 
 static void ino_check(struct meta_server *s, struct request *q)
