@@ -31,7 +31,7 @@ static bool asks_for_classes(const struct wire_header *h, struct slice body)
     struct wire_arena arena = {0};
     struct ino_check_req req;
     const bool asks = h->type == MSG_INO_CHECK && h->kind == WIRE_REQUEST && wire_decode(body, &ino_check_req_schema, &arena, &req) == 0 &&
-                      req.classes;
+                      req.classes && !req.for_round;
 
     wire_arena_fini(&arena);
     return asks;

@@ -184,6 +184,74 @@ START_TEST(undecided_data_keeps_its_replicas)
 }
 END_TEST
 
+/* Stripes never become replicas again, so the name in the default class must not keep them from the best code among the others. */
+START_TEST(stripes_follow_the_safest_code_beside_the_default_class)
+{
+    const uint64_t ino = start();
+
+    change(do_rename, INO_ROOT, "f", weak, "f");
+    AWAIT(has_parity(ino, 1));
+    change(do_link, weak, "f", INO_ROOT, "plain");
+    await_quiet();
+    change(do_copy, weak, "f", strong, "copy");
+    AWAIT(has_parity(ino, 2));
+    change(do_rename, strong, "copy", weak, "copy");
+    run_ms(30000);
+    ck_assert(has_parity(ino, 2));
+    assert_decodes(ino);
+}
+END_TEST
+
+static uint32_t count_stubs(uint64_t ino)
+{
+    const struct seen_span span = probe_span(scene.c, leader_state(), ino, 0);
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < span.n; i++)
+        n += span.versions[i].stubs;
+    free(span.versions);
+    return n;
+}
+
+/* Moves the file from @dir into the weak class, and on to @to while its first stripe there is being stored. */
+static void leave_during_round(uint64_t dir, uint64_t to)
+{
+    struct trap *puts = trap_set((struct trap){.type = MSG_FRAGMENT_PUT});
+
+    change(do_rename, dir, "f", weak, "f");
+    AWAIT(puts->caught);
+    change(do_rename, weak, "f", to, "f");
+    trap_release(puts);
+    run_ms(30000);
+    set_class("default", INO_ROOT); /* All nodes walk. */
+    run_ms(30000);
+    await_quiet();
+}
+
+START_TEST(a_round_spares_the_replicas_of_a_file_that_has_left_its_class)
+{
+    const uint64_t ino = start();
+
+    leave_during_round(INO_ROOT, INO_ROOT);
+    ck_assert_uint_eq(count_stubs(ino), 0);
+    change(do_rename, INO_ROOT, "f", strong, "f");
+    AWAIT(has_parity(ino, 2) && is_sealed(ino));
+}
+END_TEST
+
+START_TEST(a_round_spares_the_safer_stripe_of_a_file_that_has_left_its_class)
+{
+    const uint64_t ino = start();
+
+    change(do_rename, INO_ROOT, "f", strong, "f");
+    AWAIT(has_parity(ino, 2) && is_sealed(ino));
+    await_quiet();
+    leave_during_round(strong, INO_ROOT);
+    ck_assert(has_parity(ino, 2));
+    assert_decodes(ino);
+}
+END_TEST
+
 static int skip_ahead(struct fiber *f TC_UNUSED, struct node_call *call)
 {
     call->s->stripes->finder->notices.done = 1000;
@@ -212,7 +280,10 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {a_renamed_file_follows, nodes_that_were_down_follow_a_renamed_directory, a_copy_has_its_class,
-                                  a_hard_link_has_its_class, undecided_data_keeps_its_replicas, a_gap_in_the_notices_starts_a_walk};
+                                  a_hard_link_has_its_class, undecided_data_keeps_its_replicas, a_gap_in_the_notices_starts_a_walk,
+                                  stripes_follow_the_safest_code_beside_the_default_class,
+                                  a_round_spares_the_replicas_of_a_file_that_has_left_its_class,
+                                  a_round_spares_the_safer_stripe_of_a_file_that_has_left_its_class};
 
     return cases_run("class-sharing", tests, ARRAY_SIZE(tests));
 }

@@ -26,6 +26,12 @@ static int round_on(uint32_t node)
     return encode_on(node, ino, 0, archive);
 }
 
+/* A round gives nothing up unless the leader confirms its class. */
+static void set_class(const char *name)
+{
+    OK(cluster_class(scene.c, &(struct class_req){.op = CLASS_SET, .name = wire_str_of(name), .ino = INO_ROOT}));
+}
+
 static void settle(void)
 {
     AWAIT(round_on(1) == 0);
@@ -355,11 +361,15 @@ END_TEST
 START_TEST(encoders_disagree_about_the_class)
 {
     struct trap *late;
+    uint64_t other;
 
     start_striped(2, 1);
     late = trap_set((struct trap){.type = MSG_FRAGMENT_DROP, .from = 2});
-    encode_start(2, ino, 0, class_code(CLASS_ADD, "other", 1, 1));
+    other = class_code(CLASS_ADD, "other", 1, 1);
+    set_class("other");
+    encode_start(2, ino, 0, other);
     AWAIT(late->caught == 3);
+    set_class("archive");
     settle();
     trap_release(late);
     run_ms(1000);
@@ -379,9 +389,11 @@ START_TEST(twins_are_replaced)
     rival = encode_start(2, ino, 0, class_code(CLASS_ADD, "other", 2, 1));
     AWAIT(late->caught == 3);
     settle();
+    set_class("other");
     trap_release(late);
     OK(node_call_finish(rival));
     ck_assert_uint_eq(stripes_seen(ino, NULL), 2);
+    set_class("archive");
     OK(round_on(1));
     ck_assert_uint_eq(only_stripe(ino).key.stripe.number, 2);
 }
@@ -396,6 +408,7 @@ START_TEST(a_holder_learns_where_the_data_went)
     start_striped(1, 2);
     maps = trap_set((struct trap){.type = MSG_MAP_GET, .from = HOLDER, .drop = true});
     OK(cluster_class(scene.c, &add));
+    set_class("other");
     archive = class_by_name(fsm_groups(leader_state()).classes, add.name)->id;
     AWAIT(round_on(1) <= 0 && !fragments_seen(ino, HOLDER + 1, NULL));
     ck_assert_ptr_null(class_by_id(storage_server_map(node_at(HOLDER)->server)->classes, archive));

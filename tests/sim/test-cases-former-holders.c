@@ -490,8 +490,10 @@ START_TEST(drop_from_before_the_pause)
 
     start(1, 0);
     OK(cluster_class(scene.c, &add));
+    OK(cluster_class(scene.c, &(struct class_req){.op = CLASS_SET, .name = add.name, .ino = INO_ROOT}));
     run_ms(1000);
     OK(encode_on(first, ino, 0, class_by_name(node_at(first)->server->map->classes, add.name)->id));
+    OK(cluster_class(scene.c, &(struct class_req){.op = CLASS_SET, .name = wire_str_of("archive"), .ino = INO_ROOT}));
     drops = trap_set((struct trap){.type = MSG_FRAGMENT_DROP});
     answers = trap_set((struct trap){.type = MSG_FRAGMENT_DROP, .replies = true, .pass = true});
     while (fragments_seen(ino, encoder, NULL))

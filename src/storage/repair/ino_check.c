@@ -47,6 +47,14 @@ void ino_check_classes(struct fiber *f, struct storage_server *s, uint64_t *inos
     ask(f, s, req, out);
 }
 
+void ino_check_for_round(struct fiber *f, struct storage_server *s, uint64_t ino, struct ino_check_res *out)
+{
+    struct ino_check_req req = request_for(s, &ino, 1);
+
+    req.classes = req.for_round = true;
+    ask(f, s, req, out);
+}
+
 void ino_check_send(struct storage_server *s, struct rpc_call *call, uint64_t *inos, uint32_t n)
 {
     struct ino_check_req req = request_for(s, inos, n);

@@ -16,6 +16,8 @@ enum ino_state { INO_UNKNOWN, INO_ALIVE, INO_DEAD };
 void ino_check(struct fiber *f, struct storage_server *s, uint64_t *inos, uint32_t n, struct ino_check_res *out);
 /* The same, and out->classes has the storage classes of the first inodes (PROTOCOL 23.5). */
 void ino_check_classes(struct fiber *f, struct storage_server *s, uint64_t *inos, uint32_t n, struct ino_check_res *out);
+/* The same for the one inode of an encoder's round, which also gets out->stripe_class. */
+void ino_check_for_round(struct fiber *f, struct storage_server *s, uint64_t ino, struct ino_check_res *out);
 
 /* The same in two halves, for code that is not on a fiber. The caller has set call->done. */
 void ino_check_send(struct storage_server *s, struct rpc_call *call, uint64_t *inos, uint32_t n);

@@ -31,15 +31,44 @@ static struct holder_group *open_group_of(const struct span_round *r, uint64_t c
     return NULL;
 }
 
-/* The stripes of a file without a class stay in the class of the newest one. */
-static void keep_previous_class(struct span_round *r)
+/* Returns the class that the leader names now, or 0 if it names none. */
+static uint64_t ask_class(const struct span_round *r, uint64_t *ret_stripe_class)
 {
-    for (const struct span_stripe *st = r->stripes; st && !r->target; st = st->next) {
+    const size_t mark = fiber_mark(r->f);
+    struct ino_check_res leader;
+    uint64_t class_id;
+
+    ino_check_for_round(r->f, r->s, r->ino, &leader);
+    class_id = leader.classes.n ? leader.classes.items[0] & ~CLASS_PROVISIONAL : 0;
+    *ret_stripe_class = leader.stripe_class;
+    fiber_release(r->f, mark);
+    return class_id;
+}
+
+/* The stripes of a file in the default class go to the safest class that one of them has, or that another user of its blocks has. */
+static void keep_safest_class(struct span_round *r)
+{
+    uint64_t safest;
+
+    if (r->target || !r->stripes)
+        return;
+    if (ask_class(r, &safest) != CLASS_DEFAULT) /* That user may be unknown, so the span stays on the work list. */
+        r->idle_in_s = 1;
+    for (const struct span_stripe *st = r->stripes; st; st = st->next) {
         for (uint32_t i = 0; i < r->n_groups; i++) {
             if (r->groups[i] == st->listed.group)
-                r->target = open_group_of(r, r->class_of[i]);
+                safest = class_safer(r->s->map->classes, safest, r->class_of[i]);
         }
     }
+    r->target = open_group_of(r, safest);
+}
+
+/* A request may wait in a queue for long, and the file may have been renamed, linked or cloned into a safer class since. */
+static bool has_left_class(const struct span_round *r, uint64_t class_id)
+{
+    uint64_t unused;
+
+    return r->migrates && r->last_number && ask_class(r, &unused) != class_id;
 }
 
 /* Whether the stripe is complete as far as the listing shows, or its holders can make it so by themselves. */
@@ -351,7 +380,7 @@ static void choose_pace(struct span_round *r)
         r->groups[i]->in_shifts = r->in_shifts;
 }
 
-static int round_run(struct span_round *r)
+static int round_run(struct span_round *r, uint64_t class_id)
 {
     int status = TC_RULE(LIST_FIRST) ? survey_stripes(r) : 0;
     uint32_t chosen = 0;
@@ -361,7 +390,7 @@ static int round_run(struct span_round *r)
     if (status < 0)
         return status;
     choose_pace(r);
-    keep_previous_class(r);
+    keep_safest_class(r);
     find_refuge(r);
     if (r->target) {
         choose_width(r);
@@ -373,6 +402,10 @@ static int round_run(struct span_round *r)
         chosen += keep_or_choose(r, st);
     if (r->target && chosen + choose_new(r) > 0)
         round_repeat(r, write_chosen(r));
+    if (has_left_class(r, class_id)) {
+        round_repeat(r, -TC_E_AGAIN);
+        return fiber_cancelled(r->f) ? -TC_E_CANCELLED : r->status;
+    }
     seal_versions(r);
     if (r->unheard && r->last_number)
         round_repeat(r, -TC_E_UNREACHABLE);
@@ -401,7 +434,7 @@ static int one_round(struct fiber *f, struct storage_server *s, const struct spa
     r->rescue = kind == RESCUE;
     status = round_begin(r, req->class_id);
     if (status == 0)
-        status = round_run(r);
+        status = round_run(r, req->class_id);
     if (kind == SALVAGE && (r->unfinished || (r->stripes && !r->target)))
         status = -TC_E_AGAIN;
     *res = (struct span_encode_res){.idle_in_s = r->idle_in_s};

@@ -102,9 +102,10 @@ static uint8_t hint_of_home(const struct span_version *v)
     return layout_hint(group_layout(v->home->listed.group->id));
 }
 
-static bool wants_seal(const struct span_version *v)
+/* A file of the default class keeps its replicas, even if an interrupted round has left a stripe, unless some are stubs already. */
+static bool wants_seal(const struct span_round *r, const struct span_version *v)
 {
-    return v->home && !v->dead && (v->unsealed || (v->stub && v->stub != hint_of_home(v)));
+    return v->home && !v->dead && (r->migrates || v->stub) && (v->unsealed || (v->stub && v->stub != hint_of_home(v)));
 }
 
 /* Adds @v to the job if it belongs there. This is the only place that decides to delete a replica's bytes. */
@@ -113,7 +114,7 @@ static void add_if_safe(struct sealing *job, struct span_version *v, uint32_t ge
     struct chunk_block *block = &job->blocks[v->id.block % BLOCKS_PER_CHUNK];
 
     work_count(WORK_ITEMS, 1);
-    if (block->stub || !wants_seal(v) || epoch_gen(v->id.vepoch) != generation || !stripe_confirm(v->home))
+    if (block->stub || !wants_seal(job->r, v) || epoch_gen(v->id.vepoch) != generation || !stripe_confirm(v->home))
         return;
     v->unsealed = false;
     v->stub = hint_of_home(v);
@@ -142,7 +143,7 @@ void seal_versions(struct span_round *r)
         struct span_version *v = &r->versions[i];
 
         work_count(WORK_ITEMS, 1);
-        if (!wants_seal(v))
+        if (!wants_seal(r, v))
             continue;
         if (!stripe_confirm(v->home)) {
             round_repeat(r, -TC_E_AGAIN);
