@@ -8,6 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/wire/classes.h"
+#include "common/wire/schedule.h"
 #include "namespace/acl.h"
 #include "pathfs/publish.h"
 #include "pathfs/walk.h"
@@ -94,6 +96,22 @@ int pathfs_copy_file(struct pathfs_reader *from, uint64_t to, struct tc_file *ou
     return r < 0 ? r : PATHFS_CALL(f, tc_fsync, out, pathfs_on_status);
 }
 
+/* Returns 1 if the directory has another class than the default one, 0 if it has not, or an error. */
+static int has_class(struct fiber *f, uint64_t dir)
+{
+    struct snapshot_list_res res = {0};
+    int r = PATHFS_CALL(f, tc_snapshot_list, dir, SNAPSHOT_LIST_SETTINGS, pathfs_on_bytes);
+
+    r = pathfs_decode_reply(f, r, &snapshot_list_res_schema, &res);
+    return r < 0 ? r : class_name_is_coded(res.settings.class_name);
+}
+
+bool pathfs_may_clone(struct fiber *f, uint64_t from, uint64_t to, uint64_t size)
+{
+    return size <= UNSTRIPED_MAX || from == to || tc_client_level(pathfs_of(f)->client) < LEVEL_CLASSES || has_class(f, from) == 0 ||
+           has_class(f, to) > 0;
+}
+
 /* ---- A tree ---- */
 
 struct tree {
@@ -128,7 +146,7 @@ static int blame(struct tree *t, const char *name, int status)
 }
 
 /* Copies anything but a directory. */
-static int copy_node(struct fiber *f, const struct tree *t, const struct node *from, uint64_t dir, const char *name)
+static int copy_node(struct fiber *f, const struct tree *t, const struct node *from, uint64_t from_dir, uint64_t dir, const char *name)
 {
     const char *target = NULL;
     struct pathfs_reader *in;
@@ -139,7 +157,7 @@ static int copy_node(struct fiber *f, const struct tree *t, const struct node *f
     if (S_ISREG(from->mode)) {
         r = pathfs_reader_open(f, from->ino, &in);
         r = r < 0 ? r : creation_status(pathfs_create(f, dir, name, from->mode & 0777, owner_of(t), &out, &made));
-        return r < 0 ? r : pathfs_copy_file(in, made.ino, out, true);
+        return r < 0 ? r : pathfs_copy_file(in, made.ino, out, pathfs_may_clone(f, from_dir, t->c->destination, from->size));
     }
     if (!S_ISLNK(from->mode) && !S_ISFIFO(from->mode) && !S_ISSOCK(from->mode))
         return S_ISDIR(from->mode) ? -TC_E_AGAIN /* It has been replaced since the listing. */ : -TC_E_PERM;
@@ -153,7 +171,7 @@ static int copy_leaf(struct fiber *f, void *arg)
     struct node from;
     int r = pathfs_lookup(f, 0, l->from_dir, l->name, &from);
 
-    r = r < 0 ? r : copy_node(f, l->t, &from, l->to_dir, l->name);
+    r = r < 0 ? r : copy_node(f, l->t, &from, l->from_dir, l->to_dir, l->name);
     return pathfs_is_gone(r) ? 0 : blame(l->t, l->name, r);
 }
 
@@ -217,7 +235,7 @@ int pathfs_copy_tree(struct fiber *f, struct pathfs_copy *c, uint64_t ino, const
     int r = pathfs_refer(f, ino, &from);
 
     if (r == 0)
-        r = S_ISDIR(from.mode) ? enter_dir(&t, &from, c->into.ino, name) : copy_node(f, &t, &from, c->into.ino, name);
+        r = S_ISDIR(from.mode) ? enter_dir(&t, &from, c->into.ino, name) : copy_node(f, &t, &from, c->source.dir, c->into.ino, name);
     (void)blame(&t, c->source.name, r);
     while (r == 0 && (r = pathfs_walk_next(&t.walk)) > 0) {
         r = r == PATHFS_ENTRY ? copy_entry(&t, t.walk.entry->name, S_ISDIR(t.walk.entry->mode)) : leave_dir(&t, t.walk.left);

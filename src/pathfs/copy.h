@@ -17,10 +17,17 @@
  */
 int pathfs_copy_file(struct pathfs_reader *from, uint64_t to, struct tc_file *out, bool clone);
 
+/*
+ * Whether a copy of @size bytes from the directory @from may be a clone, if it is made elsewhere and then renamed into the directory @to.
+ * It may not if that would leave erasure-coded data in the class default (PROTOCOL 23.5), or if a class cannot be found out.
+ */
+bool pathfs_may_clone(struct fiber *f, uint64_t from, uint64_t to, uint64_t size);
+
 struct pathfs_copy {
     uint64_t top;              /* as for pathfs_lookup() */
     struct pathfs_name source; /* the source's own name, which must last until the end; its dir is 0 if that is not known */
     struct node into;          /* The copy is made here, and gets this owner. The mtime of this directory shows that the work goes on. */
+    uint64_t destination;      /* the directory into which the caller will rename it */
     uint64_t discards;         /* the directory that receives the copies of directories that are deleted meanwhile */
     bool shallow;              /* Copy a directory without its entries. */
 

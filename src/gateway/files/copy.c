@@ -84,7 +84,8 @@ static int copy(struct transfer *t)
 {
     struct exchange *x = t->rq->x;
     const char *depth = exchange_header(x, "Depth");
-    struct pathfs_copy c = {.top = t->move.top, .source = t->move.from, .shallow = depth && strcmp(depth, "0") == 0};
+    struct pathfs_copy c = {.top = t->move.top, .source = t->move.from, .destination = t->to_dir.ino,
+                            .shallow = depth && strcmp(depth, "0") == 0};
     size_t mark = fiber_mark(t->rq->f);
     int r = create_staging(t, &c);
     bool is_device;

@@ -17,6 +17,13 @@
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/tagging.h"
 #include "gateway/s3/versions/headers.h"
+#include "pathfs/copy.h"
+
+/* The directories that are missing will inherit the class of this one. */
+static uint64_t nearest_directory(const struct s3_resolved *t)
+{
+    return t->steps[MIN(t->n_steps, t->path.n) - 1].ino;
+}
 
 /* The data has to be read if the request asks for a checksum that the source lacks. */
 static int copy_data(struct s3_request *r, const struct s3_source *from, struct tc_file *to, struct s3_object *o,
@@ -24,7 +31,8 @@ static int copy_data(struct s3_request *r, const struct s3_source *from, struct 
 {
     uint64_t size = s3_object_size(from->object);
 
-    if (size > 0 && checksum == s3_record_algorithm(&from->object->record)) {
+    if (size > 0 && checksum == s3_record_algorithm(&from->object->record) &&
+        pathfs_may_clone(r->f, nearest_directory(from->at), nearest_directory(r->resolved), size)) {
         int status = PATHFS_CALL(r->f, tc_clone, to, from->reader->file, 0, size, pathfs_on_write);
 
         /* The clone is at most @size bytes long, so a copy overwrites all of it. */
