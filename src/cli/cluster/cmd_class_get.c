@@ -73,6 +73,9 @@ static void compare(const struct context *c, const struct replica_walk *w, const
             printf("Some of its data is stored in %s%s, as %u+%u.\n", *st->class ? "the class " : "a removed class", st->class, st->k,
                    st->m);
     }
+    (void)fflush(stdout);
+    if (!c->json && json_array_size(others) && strcmp(name, CLASS_DEFAULT_NAME) == 0)
+        cli_note(c->cli, "that data does not return to the class default by itself; a copy made with cp --reflink=never is replicated");
     json_object_set_new(doc, "stored_otherwise", others);
 }
 

@@ -32,7 +32,7 @@ struct clone {
     int source;          /* @from, if it is a directory */
     char *dir_path, *name;
     uint64_t id;    /* the ID of the unfinished tree in that directory's trash */
-    uint64_t files, dirs, shared, copied;
+    uint64_t files, dirs, shared, copied, coded;
 };
 
 static volatile sig_atomic_t interrupted;
@@ -124,6 +124,7 @@ static int tree_fill(struct clone *c)
         c->files += res.files;
         c->dirs += res.dirs;
         c->shared += res.bytes;
+        c->coded += res.coded;
         progress_show("cloning: %" PRIu64 " file%s, %s", c->files, plural(c->files), format_bytes(c->shared, (char[16]){0}));
     }
     return 0;
@@ -219,6 +220,10 @@ static void print(const struct clone *c, double seconds, bool json)
     else
         printf("Created %s: %s file%s, %s %s, in %.1f s\n", cli_quote(c->to), format_count(c->files, files), plural(c->files),
                format_bytes(c->copied ? c->copied : c->shared, bytes), c->copied ? "copied" : "shared", seconds);
+    (void)fflush(stdout);
+    if (c->coded)
+        cli_note(c->cli, "%s has the class default, but %s file%s in it may share erasure-coded data, which does not return to replicas; "
+                 "to get those, copy with cp -a instead", cli_quote(c->to), format_count(c->coded, files), plural(c->coded));
 }
 
 static int run(struct context *x)

@@ -192,6 +192,9 @@ static void print_notes(const struct restore *c)
         cli_note(c->cli, "%s itself keeps its present quota, class, snapshot schedule and trash retention, which differ from the "
                  "snapshot's",
                  cli_quote(c->r.path));
+    if (c->r.stays_coded)
+        cli_note(c->cli, "some files have returned to the class default, but data that is already erasure-coded stays so; check them with "
+                 "tercet class get");
     if (c->r.settings_unrecorded)
         cli_note(c->cli, "this snapshot was taken before the cluster recorded directory settings; check the quotas, snapshot schedules and "
                  "trash retentions of the directories that had been deleted");

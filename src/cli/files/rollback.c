@@ -213,6 +213,8 @@ static bool dir_move_back(struct run *x, struct place *p, const char *name)
     p->wanted = from >= 0 && fstatat(from, p->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_ino == p->ino &&
                 caller_may_move(x, from, p->name, &st) &&
                 (!is_real(x) || renameat2(from, p->name, here(x, LIVE), name, RENAME_NOREPLACE) == 0);
+    if (p->wanted)
+        settings_moved(x, from);
     close_fd(&from);
     x->unfinished = true;
     x->steps++;

@@ -26,6 +26,7 @@ struct rollback {
     uint64_t restored, deleted, moved, unchanged;
     bool refused;             /* The result would exceed a quota, so nothing was changed. */
     bool top_settings_differ; /* The directory itself keeps a quota, schedule or retention other than it had. */
+    bool stays_coded;         /* Files have returned from another class to the default one, which their data cannot do. */
     bool settings_unrecorded; /* Directories were created again, but the snapshot is too old to know their settings for certain. */
     struct rollback_note {
         char *path;

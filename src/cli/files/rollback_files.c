@@ -369,6 +369,8 @@ static bool move_back(struct run *x, struct slot *s, struct tracked *t)
 
     t->moved = found && caller_may_move(x, from, t->name, &st) && pass_on_privacy(x, s, from, t->name) == 0 &&
                slot_fill(x, s, from, t->dir, t->name, t->path) == 0;
+    if (t->moved)
+        settings_moved(x, from);
     close_fd(&from);
     if (!t->moved)
         return false;

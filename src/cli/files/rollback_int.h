@@ -96,6 +96,7 @@ void settings_enter(struct run *x, bool is_new);
 void settings_leave(struct run *x); /* after the directory has its owner again */
 /* Whether the caller could give the live directory @name its settings again if it were deleted. */
 bool settings_replaceable(struct run *x, const char *name);
+void settings_moved(struct run *x, int from); /* Something has been moved from that live directory into the current one. */
 void settings_finish(struct run *x); /* sets the quotas, after the last real pass */
 void settings_free(struct run *x);
 

@@ -347,12 +347,26 @@ static void count_change(struct run *x)
         p->counted = true;
 }
 
+static bool is_coded(int dir)
+{
+    struct snapshot_list_res res;
+
+    return ask(dir, MSG_SNAPSHOT_LIST, &(struct snapshot_list_req){.has_ctx = true, .after = SNAPSHOT_LIST_SETTINGS}, &res) == 0 &&
+           class_name_is_coded(res.settings.class_name);
+}
+
+void settings_moved(struct run *x, int from)
+{
+    x->r->stays_coded = x->r->stays_coded || (is_real(x) && is_coded(from) && !is_coded(here(x, LIVE)));
+}
+
 /* This precedes the files of a new directory, so that they get the class without a walk (PROTOCOL 23.13). */
-static void class_restore(struct run *x, struct comparison *c)
+static void class_restore(struct run *x, struct comparison *c, bool is_new)
 {
     const char *name = c->then->class_name, *why = has_admin_key(x) ? NULL : "that requires an admin key";
 
     if (!why && is_real(x)) {
+        const bool was_coded = !is_new && is_coded(here(x, LIVE));
         int r;
 
         (void)ioctl(x->r->live, TERCET_IOC_SYNC); /* The request fails if the leader does not know the directory. */
@@ -361,6 +375,7 @@ static void class_restore(struct run *x, struct comparison *c)
             why = tc_strerror(r);
         else
             memcpy(c->now->class_name, name, sizeof(c->now->class_name));
+        x->r->stays_coded = x->r->stays_coded || (was_coded && !is_coded(here(x, LIVE)));
     }
     if (why)
         rollback_problem(x->r, walk_path(&x->walk, NULL), tc_asprintf("cannot restore its class: %s; an administrator can run 'tercet "
@@ -380,7 +395,7 @@ void settings_enter(struct run *x, bool is_new)
         scope_count(x, 0);
     if (l->has[SAVED] && compare(x, is_new, &c)) {
         if (c.class && !is_top)
-            class_restore(x, &c);
+            class_restore(x, &c, is_new);
         if (is_top)
             x->r->top_settings_differ = c.quota || c.schedule || c.retention || c.class;
         else if (c.quota && quota_lift(x, &c))

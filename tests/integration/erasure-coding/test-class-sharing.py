@@ -8,6 +8,7 @@ import subprocess
 
 import suite
 from cluster import have_root, need_fuse, program
+from gateway import Gateway
 from s3 import Client, S3Gateway, make_key
 from six_disks import NODES, SixDisks
 
@@ -60,7 +61,7 @@ def renames(c, top):
     os.rename(top + '/weak/file', top + '/plain/file')
     assert otherwise(c, top + '/plain/file') == [WEAK]
     said = c.tercet('class', 'get', top + '/plain/file').stdout
-    assert said == 'default (inherited)\nSome of its data is stored in the class weak, as 2+1.\n', said
+    assert said.startswith('default (inherited)\nSome of its data is stored in the class weak, as 2+1.\n') and 'reflink' in said, said
 
 
 @suite.step
@@ -77,6 +78,19 @@ def copies(c, top):
 
 
 @suite.step
+def copies_over_http(c, top):
+    store(top + '/strong/http/file')
+    gateway = Gateway(c)
+    gateway.start_healthy()
+    for name in 'plain', 'weak':
+        for source, target in ('http', 'http'), ('http/file', 'one'):
+            assert gateway.ask('COPY', '/files/strong/' + source, Destination='/files/%s/%s' % (name, target)) == 201
+    gateway.stop()
+    shared = [is_shared(c, top + path) for path in ('/plain/http/file', '/plain/one', '/weak/http/file', '/weak/one')]
+    assert shared == [False, False, True, True], shared
+
+
+@suite.step
 def clones_and_links(c, top):
     store(top + '/weak/tree/file')
     store(top + '/weak/linked')
@@ -88,6 +102,9 @@ def clones_and_links(c, top):
     os.unlink(top + '/strong/link')
     wait(c, top)
     assert otherwise(c, top + '/weak/linked') == []
+    assert '1 file in it may share erasure-coded data' in c.tercet('clone', top + '/strong/clone', top + '/plain/clone').stdout
+    subprocess.check_call(['cp', '--reflink=never', top + '/plain/clone/file', top + '/plain/again'])
+    assert otherwise(c, top + '/plain/clone/file') == [STRONG] and otherwise(c, top + '/plain/again') == []
 
 
 @suite.step
@@ -107,13 +124,30 @@ def restores(c, top):
 
 
 @suite.step
+def rollbacks_into_default(c, top):
+    for i, (source, target) in enumerate((('file', 'sub/moved'), ('file', 'coded/file'), ('sub', 'coded/sub'), ('sub', None))):
+        path = '%s/plain/back%d/' % (top, i)
+        store(path + 'file')
+        store(path + 'sub/file')
+        os.mkdir(path + 'coded')
+        c.tercet('class', 'set', 'weak', path + 'coded')
+        os.mkdir(path + '.snapshots/before')
+        if target:
+            os.rename(path + source, path + target)
+        else:
+            c.tercet('class', 'set', 'weak', path + source)
+        said = c.tercet('snapshot', 'restore', path, 'before').stdout
+        assert ('already erasure-coded' in said) == (i > 0), said
+
+
+@suite.step
 def objects(c, top):
     key = make_key(c, 'writer', '--role=write', '--directory=/s3')
     gateway = S3Gateway(c).start_serving(key)
     client = Client(gateway, key)
-    for name in 'weak', 'strong':
-        client.request('PUT', '/' + name).expect()
-        c.tercet('class', 'set', name, top + '/s3/' + name)
+    for name, bucket in ('weak', 'weak'), ('strong', 'strong'), ('default', 'plain'):
+        client.request('PUT', '/' + bucket).expect()
+        c.tercet('class', 'set', name, top + '/s3/' + bucket)
     upload = client.create_upload('/weak/object')
     parts = {1: client.put_part('/weak/object', upload, 1, DATA)}
     wait(c, top)  # The nodes now take the upload for one that is not complete.
@@ -122,7 +156,10 @@ def objects(c, top):
     assert otherwise(c, top + '/s3/weak/object') == []
     client.request('PUT', '/strong/object', x_amz_copy_source='/weak/object').expect()
     wait(c, top)
-    assert otherwise(c, top + '/s3/strong/object') == []
+    assert is_shared(c, top + '/s3/strong/object') and otherwise(c, top + '/s3/strong/object') == []
+    client.request('PUT', '/plain/new/object', x_amz_copy_source='/strong/object').expect()
+    client.request('PUT', '/plain/shared', x_amz_copy_source='/plain/new/object').expect()
+    assert otherwise(c, top + '/s3/plain/new/object') == [] and is_shared(c, top + '/s3/plain/shared')
     gateway.stop()
 
 
@@ -147,7 +184,7 @@ def main():
         for name, directory in ('strong', 'strong'), ('weak', 'weak'), ('default', 'plain'):
             os.mkdir(top + '/' + directory)
             c.tercet('class', 'set', name, top + '/' + directory)
-        for step in renames, copies, clones_and_links, restores, objects, without_a_key:
+        for step in renames, copies, copies_over_http, clones_and_links, restores, rollbacks_into_default, objects, without_a_key:
             step(c, top)
 
 
