@@ -435,6 +435,27 @@ START_TEST(a_burst_passes_through_small_disks)
 }
 END_TEST
 
+/* Only the small disk delays writes, so the client finds its quorum on the other two. */
+START_TEST(a_node_that_has_delayed_writes_counts_as_behind)
+{
+    struct trap *held;
+
+    start(2, 1, true, LARGE_BYTES);
+    sim_disk_set_limit(sim_node_disk(node_at(1)->node), SSD_BYTES);
+    run_ms(1000);
+    held = trap_set((struct trap){.type = MSG_FRAGMENT_PUT});
+    for (char name[] = "a"; status.nodes.n == 0 || status.nodes.items[0].chunks + 2 > status.nodes.items[1].chunks; name[0]++) {
+        OK(write_file(name, 4 * MIB));
+        run_ms(1500);
+        WITHIN(0, c->has.pending);
+    }
+    ck_assert(status.nodes.items[0].behind && !node_has_flag(status.nodes.items, NODE_FULL));
+    trap_release(held);
+    WITHIN(120, c->has.pending && !status.nodes.items[0].behind);
+    ck_assert_uint_eq(status.nodes.items[0].chunks, status.nodes.items[1].chunks);
+}
+END_TEST
+
 START_TEST(a_burst_passes_with_a_machine_down)
 {
     start_with_trash(4, 2);
@@ -739,7 +760,7 @@ int main(void)
         striped_trash_does_not_hide_replicas, a_cluster_full_of_stripes_says_so, rebuilt_fragments_count_once,
         a_node_that_misses_a_change_of_code_frees_its_space, rebuilt_fragments_count_once_beside_a_wider_class,
         copies_on_any_disks_leave_the_ssds, a_partial_rebuild_counts_once, a_burst_spills_while_a_class_lacks_a_disk,
-        df_counts_the_data_of_other_classes,
+        df_counts_the_data_of_other_classes, a_node_that_has_delayed_writes_counts_as_behind,
     };
 
     return cases_run("class-space", tests, ARRAY_SIZE(tests));

@@ -411,6 +411,11 @@ void recovery_map_changed(struct storage_server *s)
     recovery_run(r);
 }
 
+void recovery_refused_write(struct storage_server *s)
+{
+    s->recovery->no_space_at = env_now(s->env);
+}
+
 void recovery_cut_off(struct storage_server *s)
 {
     if (s->recovery->n_pgs)

@@ -177,6 +177,7 @@ static uint32_t wait_for_migration(struct request *q, struct write_result *resul
 
     if (!q->payload || (first->flags & (WRITE_REPAIR | WRITE_SETTLE)) || !pressure_delays_write(q->s, q->payload->len))
         return n;
+    recovery_refused_write(q->s);
     for (uint32_t i = 0; i < n; i++)
         results[q->slots[i]].status = tc_error_to_wire(-TC_E_BACKPRESSURE);
     return 0;

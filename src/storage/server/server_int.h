@@ -452,6 +452,8 @@ void recovery_close(struct storage_server *s);
 void recovery_map_changed(struct storage_server *s);
 /* This store was not heard for a while: it may have missed writes. */
 void recovery_cut_off(struct storage_server *s);
+/* The client does not repeat a write that the other replicas have accepted, so the node counts as behind, as a full one does. */
+void recovery_refused_write(struct storage_server *s);
 double recovery_former_share(const struct storage_server *s); /* the estimated part of its data that it is about to drop */
 double recovery_speed(const struct storage_server *s); /* how many of those a second, as of late */
 uint64_t recovery_behind(const struct storage_server *s); /* placement groups still to be compared or filled, plus chunks that are due */
