@@ -61,6 +61,8 @@ static void check_version(struct claims *k, struct census_version *v)
     if (st == k->passed_stripe && memcmp(&h, &k->passed, sizeof h) == 0)
         return;
     l = st ? layout_by_id(classes, group_layout(st->key.group)) : NULL;
+    if (l && l->closed && st->protected_at > k->since) /* Until the next heartbeats, status may take that layout for empty. */
+        l = NULL;
     if (!meets_common_claims(k, v, &h))
         return;
     for (enum unit kind = 0; l && kind < UNITS; kind++) {

@@ -151,6 +151,7 @@ static void count_holder(struct stripe_oracle *o, struct known_stripe *st, const
     if ((t->c1 & t->c2) != used_positions(st))
         return;
     st->protected = o->due = true;
+    st->protected_at = sim_now(o->c->s);
     st->deleted_by = stripe_is_sound(o, st) ? 0 : st->deleted_by;
     forget_tallies(st);
     note(o, st->header.frames.len ? "stripe written with compression" : "stripe written", st);

@@ -33,6 +33,7 @@ struct known_stripe {
     uint32_t struck_on[STRIPE_WIDTH_MAX]; /* the nodes on which faults have done so, as bits from 0 */
     struct tally *tallies;                /* who has had a fragment under which epoch, while the stripe is not protected */
     bool protected;                       /* It has been complete, and Tercet has not begun to delete it. */
+    uint64_t protected_at;
     bool verified;                        /* It has been decoded. */
     bool released;                        /* It has been protected, and Tercet has begun to delete it ... */
     uint64_t released_in;                 /* ... on a node that knew of this pause. */
