@@ -301,11 +301,11 @@ static bool start(struct cluster *c)
 }
 
 /* Only messages to the clients are delayed, because the nemesis sets the lag of the other direction. */
-static void move_clients_away(struct cluster *c)
+static void move_clients(struct cluster *c, bool away)
 {
     for (unsigned i = 0; i < opt.n_client; i++) {
         for (unsigned n = 0; cluster_node(c, n); n++)
-            sim_net_lag(c->s, cluster_node(c, n), c->clients[i].node, (1 + (opt.seed + i) % 5) * 20 * NS_PER_MS);
+            sim_net_lag(c->s, cluster_node(c, n), c->clients[i].node, away ? (1 + (opt.seed + i) % 5) * 20 * NS_PER_MS : 0);
     }
 }
 
@@ -323,7 +323,7 @@ static bool run_one(void)
 
     check_clients(c);
     if (opt.distant)
-        move_clients_away(c);
+        move_clients(c, true);
     if (opt.restores) {
         if (start(c) && stripe_work_start(c, n))
             restore_work_run(c, n);
@@ -349,6 +349,8 @@ static bool run_one(void)
         c->stopping = true;
         if (!cluster_run(c, end + opt.settle_ns, workload_ended) && !c->failed)
             workload_say_who_waits(c, "after the faults");
+        if (opt.distant && (opt.faults & FAULT_CLASSES)) /* The final checks would take minutes, with a walk after every scrub. */
+            move_clients(c, false);
         if (outages && !c->failed)
             outages_check_events(c, outages);
         for (unsigned i = 0, files = workload_files(w, inos); i < files; i++)
