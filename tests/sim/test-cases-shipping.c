@@ -134,9 +134,10 @@ START_TEST(idle_disks)
     uint64_t flushes, ops;
 
     start(&s);
+    scene_run(&s, 5000); /* The node saves one more map meanwhile. */
     flushes = sim_disk_flushes(sim_node_disk(s.c->stores[0].node));
     scene_run(&s, 20000);
-    ck_assert_uint_le(sim_disk_flushes(sim_node_disk(s.c->stores[0].node)) - flushes, 21); /* for 200 changes */
+    ck_assert_uint_le(sim_disk_flushes(sim_node_disk(s.c->stores[0].node)) - flushes, 20); /* for 200 changes */
     s.ended = true;
     scene_run(&s, PROMISE_MS);
     ops = sim_disk_ops(sim_node_disk(s.c->stores[0].node));
