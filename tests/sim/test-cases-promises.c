@@ -8,7 +8,7 @@
 #include "storage/server/server_int.h"
 #include "storage/stripes/stripes.h"
 
-enum { BLOCKS = 8, RETRIES_MS = 40000, NOTHING = -1 };
+enum { BLOCKS = 8, RETRIES_MS = 40000, RETIREMENT_MS = 80000, NOTHING = -1 };
 
 static uint64_t archive, ino;
 static struct meta_status status;
@@ -276,7 +276,7 @@ START_TEST(former_replica_makes_up_for_a_crowded_group)
     AWAIT(holds_nothing(2));
     set_admin(2, STORE_MAINTENANCE);
     store_boot(node_at(2));
-    run_ms(2 * RETRIES_MS);
+    run_ms(RETIREMENT_MS);
     ck_assert(most_in_a_zone(false) == 2 && chunks_on(2) == 1);
     ck_assert_uint_eq(node_add(), 5);
     AWAIT(most_in_a_zone(false) == 1 && chunks_on(2) == 0);
@@ -313,7 +313,7 @@ START_TEST(former_replica_of_another_kind_stays)
     AWAIT(most_in_a_zone(false) == 2);
     store_boot(node_at(2));
     set_kind(2, DISK_HDD);
-    run_ms(2 * RETRIES_MS);
+    run_ms(RETIREMENT_MS);
     ck_assert_uint_eq(chunks_on(2), 1);
 }
 END_TEST

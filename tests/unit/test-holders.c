@@ -435,7 +435,7 @@ START_TEST(shared_devices_are_kept_apart)
         uint32_t devices = 0;
 
         for (uint32_t i = 0; i < width; i++)
-            devices |= 1U << (machine_of[g->voters[i] - 1] * 2 + nodes[g->voters[i] - 1].device);
+            devices |= 1U << (machine_of[g->voters[i] - 1] * UINT64_C(2) + nodes[g->voters[i] - 1].device);
         EXPECT(__builtin_popcount(devices) == 6);
     }
 }

@@ -29,7 +29,7 @@ enum class_op {
     F(boolean, uncompressed, 7, false) \
     F(u64, checked_at, 8, false) /* CLASS_RESUME fails with CHANGED if the pause began after this map epoch, unless that is 0. */ \
     F(u32, accepts, 9, false)    /* for CLASS_EDIT, as in node_admin_req */
-WIRE_DECLARE(class_req, CLASS_REQ)
+WIRE_DECLARE(class_req, CLASS_REQ) /* NOLINT(clang-analyzer-optin.performance.Padding): the members are in the order of their keys. */
 
 #define CMD_CLASS_FIELDS(F, S, L) \
     S(class_req, req, 1, true) \

@@ -330,7 +330,7 @@ void migration_statfs(struct meta_server *s, uint64_t ino, struct statfs_res *re
 /* A node knows only that its rounds fail. The leader names the likely causes, if it sees any. */
 static void explain_waits(const struct meta_status *d, uint32_t disks, struct status_class *c)
 {
-    const bool separate = disks != DISK_ANY && d->default_disks && strcmp(d->default_disks, c->disks) != 0;
+    const bool separate = disks != DISK_ANY && c->disks && d->default_disks && strcmp(d->default_disks, c->disks) != 0;
     unsigned causes = 0;
 
     STATUS_FOREACH(n, d->stores) {

@@ -6,8 +6,8 @@
 
 struct spared_block {
     uint32_t block;
+    bool uncovered;             /* It is of the kind RUN_UNKNOWN and in the history, and has to become live (chunk_uncovered.c). */
     struct chunk_block version; /* A block of the kind RUN_DATA is written again. One of the kind RUN_UNKNOWN stays in place. */
-    bool uncovered;             /* The latter is in the history, and has to become the live version (chunk_uncovered.c). */
     uint8_t data[BLOCK_SIZE];   /* unused for a stub */
 };
 
