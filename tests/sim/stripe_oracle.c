@@ -50,6 +50,7 @@ static struct known_stripe *stripe_learn(struct stripe_oracle *o, struct fragmen
     if (!st->header.k && stripe_header_decode(header, &h) == 0 && h.hash == key.stripe.hash) {
         st->versions = tc_malloc(h.n_blocks * sizeof(*st->versions) + header.len);
         st->sealed = tc_calloc(h.n_blocks, sizeof(*st->sealed));
+        st->orphaned = tc_calloc(h.n_blocks, sizeof(*st->orphaned));
         stripe_header_versions(&h, st->versions);
         h.bytes.data = memcpy(st->versions + h.n_blocks, header.data, header.len);
         h.frames.data = (const uint8_t *)h.bytes.data + header.len - h.frames.len;
@@ -212,6 +213,7 @@ void release_stripe(struct stripe_oracle *o, struct known_stripe *st, uint32_t n
     for (uint32_t i = 0; i < st->header.n_blocks; i++) {
         const struct known_stripe *other = stripe_with(o, &st->key, &st->versions[i], stripe_is_sound);
 
+        st->orphaned[i] = !other;
         if (other)
             what = other->key.group == st->key.group ? "stripe replaced" : "stripe recoded";
         else
@@ -547,6 +549,7 @@ void stripe_oracle_stop(struct cluster *c)
         forget_tallies(st);
         free(st->versions);
         free(st->sealed);
+        free(st->orphaned);
         free(st);
     }
     while (o->releases)

@@ -28,6 +28,7 @@ struct known_stripe {
     struct stripe_header header;
     struct block_version *versions;
     bool *sealed; /* for each of those, whether a replica has had a stub of it */
+    bool *orphaned; /* for each of those, whether it was in no other stripe when Tercet began to delete this one */
     struct known_fragment *fragments;
     uint64_t struck_at[STRIPE_WIDTH_MAX]; /* for each position, when a fault last destroyed a fragment */
     uint32_t struck_on[STRIPE_WIDTH_MAX]; /* the nodes on which faults have done so, as bits from 0 */

@@ -69,20 +69,46 @@ bool stripe_is_complete(struct cluster *c, const struct known_stripe *st)
     return g && st->header.k;
 }
 
-/* A restore can revive a deleted file whose stripe was dropped while a replica kept its stubs. That data is lost, and its remains stay. */
+/* ---- what a restore has revived (PROTOCOL 23.10) ---- */
+
+/* The node that began to delete it had not heard of the last restore, and too little of it is left to decode. */
 static bool was_dropped_before_restore(const struct audit *a, const struct known_stripe *st)
 {
-    return st->released && !st->protected && st->released_in != a->classes->paused_at &&
+    return a->c->restores && st->released && !st->protected && st->released_in < a->classes->paused_at &&
            (uint32_t)__builtin_popcount(stripe_intact_positions(st)) < st->header.k;
 }
 
-static bool is_revived_stub(const struct audit *a, const struct fragment_key *span, const struct seen_version *v)
+/* The version lost its last stripe before a restore, which the oracle allows only if nobody could read it, and has none now. */
+static bool is_revived(const struct audit *a, const struct fragment_key *span, const struct block_version *id)
 {
-    for (const struct known_stripe *st = a->c->stripes->stripes; st && v->stubs == v->copies; st = st->hh.next) {
-        if (stripe_has(st, span, &v->id) && was_dropped_before_restore(a, st))
-            return !stripes_protect(a->c->stripes, span, &v->id);
+    bool orphaned = false;
+
+    for (const struct known_stripe *st = a->c->stripes->stripes; st; st = st->hh.next) {
+        const struct block_version *found;
+
+        if (!(st->protected || st->released) || !stripe_has(st, span, id))
+            continue;
+        if (st->protected)
+            return false;
+        found = bsearch(id, st->versions, st->header.n_blocks, sizeof(*id), version_order);
+        orphaned = orphaned || (st->orphaned[found - st->versions] && was_dropped_before_restore(a, st));
     }
-    return false;
+    return orphaned;
+}
+
+/* The holders keep what is left of a dropped stripe for as long as a replica has a revived version of it. */
+static bool has_revived_version(const struct audit *a, const struct known_stripe *st)
+{
+    struct seen_span span;
+    bool found = false;
+
+    if (!was_dropped_before_restore(a, st))
+        return false;
+    span = probe_span(a->c, a->state, st->key.ino, st->key.span);
+    for (uint32_t i = 0; i < st->header.n_blocks && !found; i++)
+        found = span_find(&span, &st->versions[i]) && is_revived(a, &st->key, &st->versions[i]);
+    free(span.versions);
+    return found;
 }
 
 /* ---- nothing is missing ---- */
@@ -121,7 +147,7 @@ static void check_span(struct audit *a, struct fragment_key key)
     for (uint32_t i = 0; i < span.n; i++) {
         const struct seen_version *v = &span.versions[i];
 
-        if (!v->readable || !v->settled || is_revived_stub(a, &key, v))
+        if (!v->readable || !v->settled || (v->stubs == v->copies && is_revived(a, &key, &v->id)))
             continue;
         if (!is_striped_in(a, &key, &v->id)) {
             missing++;
@@ -250,7 +276,7 @@ static const char *why_surplus(const struct audit *a, const struct known_stripe 
     if (!needed)
         return "a dead or replaced stripe";
     wanted = wanted ? wanted : layout_of_class(a->classes, l->class_id);
-    return wanted && wanted != l && !was_dropped_before_restore(a, st) ? "a stripe in the wrong layout" : NULL;
+    return wanted && wanted != l && !has_revived_version(a, st) ? "a stripe in the wrong layout" : NULL;
 }
 
 static void check_stripe(struct audit *a, const struct known_stripe *st)
@@ -270,7 +296,7 @@ static void check_stripe(struct audit *a, const struct known_stripe *st)
     }
     if (present && !why)
         why = why_surplus(a, st, l);
-    if (present && !why && !stripe_is_complete(a->c, st) && !was_dropped_before_restore(a, st))
+    if (present && !why && !stripe_is_complete(a->c, st) && !has_revived_version(a, st))
         why = "an incomplete stripe";
     if (why)
         complain(a, "%s is left: %s", why, stripe_describe(st));
