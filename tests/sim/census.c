@@ -221,8 +221,10 @@ static void update_version(struct census *k, struct census_version *v, unsigned 
 }
 
 /* Makes what the last scan has found, which may be nothing, the node's copies. */
-static void update_chunk(struct census *k, struct census_chunk *chunk, unsigned node, bool fault)
+static void update_chunk(struct census *k, struct census_chunk *chunk, unsigned node, bool fault, bool gone)
 {
+    if (k->on_scan)
+        k->on_scan(k->on_scan_arg, chunk->id, node, fault, gone);
     chunk->nodes &= ~(1U << node);
     chunk->struck &= ~(1U << node);
     for (uint32_t b = 0; b < chunk->n_blocks; b++) {
@@ -299,7 +301,7 @@ static void lose_disk(struct census_node *n)
 {
     for (struct census_chunk *chunk = n->census->chunks; chunk; chunk = chunk->hh.next) {
         if (chunk->nodes >> number_of(n) & 1)
-            update_chunk(n->census, chunk, number_of(n), true);
+            update_chunk(n->census, chunk, number_of(n), true, true);
     }
 }
 
@@ -352,7 +354,7 @@ static void follow_node(struct census_node *n, struct store *s)
         n->stale = chunk->next_stale[node];
         chunk->stale &= ~(1U << node);
         probe_entries(s, chunk->id, see_entry, see_block, chunk);
-        update_chunk(n->census, chunk, node, s->c->stripes->nodes[node].struck || (chunk->struck >> node & 1));
+        update_chunk(n->census, chunk, node, s->c->stripes->nodes[node].struck || (chunk->struck >> node & 1), false);
     }
 }
 
@@ -362,6 +364,14 @@ void census_update(struct census *k, struct sim_node *ran)
         if (!ran || ran == k->c->stores[i].node)
             follow_node(&k->nodes[i], &k->c->stores[i]);
     }
+}
+
+void census_revisit(struct census *k, struct probe_chunk id)
+{
+    struct census_chunk *chunk = chunk_lookup(k, id);
+
+    for (uint32_t nodes = chunk ? chunk->nodes : 0; nodes; nodes &= nodes - 1)
+        mark_stale(&k->nodes[__builtin_ctz(nodes)], chunk);
 }
 
 void census_recount(struct census *k)

@@ -40,6 +40,9 @@ struct census_chunk {
 /* @node has given up its bytes of @v, or with !@had_bytes its stub. It may have a stub now. */
 typedef void census_discard_fn(void *arg, struct census_version *v, unsigned node, bool had_bytes);
 
+/* What @node has of the chunk may have changed, through a fault if @fault is set. With @gone, it has lost its disk. */
+typedef void census_scan_fn(void *arg, struct probe_chunk id, unsigned node, bool fault, bool gone);
+
 struct census {
     struct cluster *c;
     struct census_chunk *chunks;
@@ -54,6 +57,8 @@ struct census {
     uint64_t trim;             /* the last one that it has seen in the metadata */
     census_discard_fn *on_discard;
     void *arg;
+    census_scan_fn *on_scan; /* for another oracle, or NULL */
+    void *on_scan_arg;
 };
 
 /* This requires the stripe oracle, and must be freed after that has stopped. */
@@ -63,6 +68,8 @@ void census_free(struct census *k);
 void census_update(struct census *k, struct sim_node *ran);
 /* Takes in new truncations. Call this whenever the metadata may have changed. */
 void census_follow_state(struct census *k, struct fsm *state);
+/* Has the chunk read again on each node, at that node's next update. */
+void census_revisit(struct census *k, struct probe_chunk id);
 /* Reads everything again on the running nodes. */
 void census_recount(struct census *k);
 /* Returns version number @i of the stripe, or NULL if no replica has it and a newer one has replaced it. */

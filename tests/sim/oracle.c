@@ -73,13 +73,8 @@ static void follow_pg(struct oracle *o, struct oracle_pg *pg, const struct map_p
     pg->map = *now;
 }
 
-/* Examines the committed state as soon as the first server has applied it, which is before anybody can act on it. */
-static void follow_log(struct oracle *o, struct meta_server *server)
+static void follow_state(struct oracle *o, struct fsm *fsm)
 {
-    struct fsm *fsm = server ? meta_server_fsm(server) : NULL;
-
-    if (!fsm || fsm_applied(fsm) < o->applied + !o->opt.exhaustive)
-        return;
     o->applied = fsm_applied(fsm);
     for (uint32_t i = 0; i < o->c->opt.pg_count; i++) {
         const struct map_pg *now = fsm_pg(fsm, i);
@@ -88,6 +83,15 @@ static void follow_log(struct oracle *o, struct meta_server *server)
             follow_pg(o, &o->pgs[i], now);
     }
     oracle_judge_retention(o, fsm);
+}
+
+/* Examines the committed state as soon as the first server has applied it, which is before anybody can act on it. */
+static void follow_log(struct oracle *o, struct meta_server *server)
+{
+    struct fsm *fsm = server ? meta_server_fsm(server) : NULL;
+
+    if (fsm && fsm_applied(fsm) >= o->applied + !o->opt.exhaustive)
+        follow_state(o, fsm);
 }
 
 /* ---- copies ---- */
@@ -161,6 +165,8 @@ static void judge_discard(struct oracle *o, const struct oracle_version *v, unsi
     bool read_failed = v->copies[node].read_failed && is_member(o, v->chunk->pg, node);
     enum oracle_verdict verdict = left ? VERDICT_BELOW_FACTOR : VERDICT_LAST_COPY_DELETED;
 
+    if (o->opt.factor_for)
+        factor = MIN(factor, o->opt.factor_for(o->c, v->chunk->pg, node));
     if (occasion == AFTER_NEW_IDENTITY)
         verdict = VERDICT_DISK_DISCARDED;
     else if (read_failed)
@@ -370,6 +376,51 @@ struct oracle *oracle_new(struct cluster *c, const struct oracle_options *opt)
     }
     sim_set_after_event(c->s, after_event, o);
     return o;
+}
+
+/* ---- as a guest ---- */
+
+struct oracle *oracle_new_guest(struct cluster *c, const struct oracle_options *opt)
+{
+    struct oracle *o = tc_calloc(1, sizeof *o);
+
+    ASSERT(c->opt.pg_count <= ORACLE_PGS && c->opt.n_store <= ORACLE_NODES && c->stripes && opt->factor_for);
+    o->c = c;
+    o->opt = *opt;
+    return o;
+}
+
+void oracle_free_guest(struct oracle *o)
+{
+    for (uint32_t i = 0; i < o->n_snapshots * ORACLE_FILES; i++)
+        free(o->snapshots[i / ORACLE_FILES].images[i % ORACLE_FILES]);
+    for (uint32_t i = 0; i < o->n_files; i++)
+        free(o->files[i]);
+    for (uint32_t id = 1; id <= o->n_versions; id++)
+        free(o->versions[id]);
+    free(o);
+}
+
+void oracle_guest_scan(void *arg, struct probe_chunk id, unsigned node, bool fault, bool gone)
+{
+    struct oracle *o = arg;
+    struct oracle_chunk *chunk = chunk_find(o, id);
+
+    o->nodes[node].store = o->c->stripes->nodes[node].store;
+    if (chunk && !gone)
+        scan_chunk(o, chunk, node, fault ? AFTER_FAULT : AFTER_EVENT);
+    for (uint32_t b = 0; chunk && gone && b < chunk->blocks; b++) {
+        for (struct oracle_version *v = chunk->versions[b]; v; v = v->next)
+            update_copy(o, v, node, AFTER_FAULT, false);
+    }
+}
+
+void oracle_guest_follow(struct oracle *o, struct fsm *fsm)
+{
+    for (unsigned i = 0; i < o->c->opt.n_store; i++)
+        o->nodes[i].store = o->c->stripes->nodes[i].store;
+    if (fsm && fsm_applied(fsm) != o->applied)
+        follow_state(o, fsm);
 }
 
 /* ---- the workload ---- */

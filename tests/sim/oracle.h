@@ -8,6 +8,9 @@
  *
  * The oracle runs after every event (sim_set_after_event()), and has no effect on the run except that a verdict ends it. The workload is
  * confined to the regular files of one directory. Anyone may read the structures below, and only the oracle changes them.
+ *
+ * In the swarm, the oracle is a *guest* beside other workloads, and the faults are not its own. Its host (replica_work.h) then tells it
+ * when a chunk or the metadata may have changed, and whether a fault was the cause. A guest follows snapshots but does not judge them.
  */
 #pragma once
 
@@ -16,7 +19,7 @@
 
 enum {
     ORACLE_NODES = 8,
-    ORACLE_PGS = 64,
+    ORACLE_PGS = 128,
     ORACLE_FILES = 32,
     ORACLE_CHUNKS = 2, /* of a file */
     ORACLE_BLOCKS = ORACLE_CHUNKS * BLOCKS_PER_CHUNK,
@@ -143,6 +146,8 @@ struct oracle_options {
     uint32_t hourly;     /* the snapshots that its schedule retains */
     int64_t wall_offset; /* of a clock that is right (sim_node_set_wall()) */
     bool exhaustive;     /* Scan everything after every event. This is slow, and must give the same run. */
+    /* Only a guest has this. It returns the lowest replication factor that the running @node may have acted on. */
+    unsigned (*factor_for)(const struct cluster *c, uint32_t pg, unsigned node);
 };
 
 struct oracle {
@@ -181,6 +186,17 @@ struct oracle {
 struct oracle *oracle_new(struct cluster *c, const struct oracle_options *opt);
 /* Ends the run with @verdict, unless it has failed already. */
 void oracle_fail(struct oracle *o, enum oracle_verdict verdict, const char *fmt, ...) TC_PRINTF(3, 4);
+
+/* ---- what the host of a guest reports ---- */
+
+struct fsm;
+/* Returns an oracle that installs no hooks. It needs the stripe oracle, and @opt must have `factor_for`. */
+struct oracle *oracle_new_guest(struct cluster *c, const struct oracle_options *opt);
+void oracle_free_guest(struct oracle *o);
+/* As census_scan_fn, with the oracle as @arg. */
+void oracle_guest_scan(void *arg, struct probe_chunk id, unsigned node, bool fault, bool gone);
+/* Call this after every event. @fsm is the newest metadata, or NULL if that is unchanged or unavailable. */
+void oracle_guest_follow(struct oracle *o, struct fsm *fsm);
 
 /* ---- what the workload reports ---- */
 
@@ -237,7 +253,6 @@ const char *oracle_describe(const struct oracle *o, const struct oracle_version 
 
 /* ---- between oracle.c and oracle_retention.c ---- */
 
-struct fsm;
 void oracle_image_hold(struct oracle *o, const struct oracle_image *image, bool hold);
 void oracle_watch_space(struct oracle *o);
 void oracle_judge_retention(struct oracle *o, struct fsm *fsm);

@@ -139,7 +139,7 @@ static void snapshot_appears(struct oracle *o, const struct fsm_snapshot *found)
     *s = (struct oracle_snapshot){.k = found->k, .made_at = sim_now(o->c->s), .made_clock = found->made};
     (void)snprintf(s->name, sizeof s->name, "%.*s", (int)found->name.n, found->name.p);
     s->scheduled = strcmp(s->name, o->requested) != 0;
-    s->retention = s->scheduled ? scheduled_retention(o, found->made) : 0;
+    s->retention = s->scheduled && !o->opt.factor_for ? scheduled_retention(o, found->made) : 0; /* A guest lets each end at any time. */
     o->counts[s->scheduled ? COUNT_SCHEDULED : COUNT_SNAPSHOTS]++;
     cluster_log(o->c, "oracle: snapshot %s is number %u", s->name, s->k);
     for (uint32_t i = 0; i < o->n_files; i++) {
@@ -194,7 +194,7 @@ void oracle_judge_retention(struct oracle *o, struct fsm *fsm)
     struct fsm_snapshot found;
 
     for (; fsm_snapshot_next(fsm, o->last_snapshot, &found); o->last_snapshot = found.k) {
-        if (found.dir == o->opt.dir)
+        if (found.dir == o->opt.dir && (!o->opt.factor_for || o->n_snapshots < ORACLE_SNAPSHOTS))
             snapshot_appears(o, &found);
     }
     for (uint32_t i = 0; i < o->n_snapshots; i++)

@@ -111,16 +111,23 @@ static int factor_of(const struct map_pg *g)
     return (int)(g->n_next ? MIN(g->quorums.n, g->next_quorums.n) : g->quorums.n);
 }
 
-/* While the replication factor changes, the lowest that the node may have acted on applies. */
-static struct promise promise_of_replicas(const struct protection *p, uint32_t pg, unsigned node)
+unsigned protection_factor(const struct cluster *c, uint32_t pg, unsigned node)
 {
-    const struct map *own = storage_server_map(p->c->stores[node].server);
+    const struct protection *p = c->protection;
+    const struct map *own = storage_server_map(c->stores[node].server);
     int factor = factor_of(&p->pgs[pg].map);
 
     if (own && own->pgs)
         factor = MIN(factor, factor_of(&own->pgs[pg]));
     for (int lower = factor - 1; lower > 0; lower--)
         factor = p->pgs[pg].factor_until[lower] > ago(p, p->c->stripes->grace_ns) ? lower : factor;
+    return (unsigned)factor;
+}
+
+static struct promise promise_of_replicas(const struct protection *p, uint32_t pg, unsigned node)
+{
+    const int factor = (int)protection_factor(p->c, pg, node);
+
     return (struct promise){{[UNIT_ZONE] = factor - 1, [UNIT_MACHINE] = factor - 1, [UNIT_NODE] = factor - 1}, "replicas-exposed"};
 }
 

@@ -44,6 +44,8 @@ void protection_stop(struct cluster *c);
 void protection_verify(struct cluster *c);
 /* Fails the run unless all live data can be recovered without the nodes in @lost. @claim says who has claimed that it can. */
 void protection_check_loss(struct cluster *c, uint32_t lost, const char *claim);
+/* The lowest replication factor that the running @node may have acted on. */
+unsigned protection_factor(const struct cluster *c, uint32_t pg, unsigned node);
 
 /* ---- between protection.c and protection_status.c ---- */
 

@@ -21,6 +21,7 @@
 
 #include "meta/fsm/fsm_recovery.h"
 #include "meta/fsm/fsm_salvage.h"
+#include "sim/replica_work.h"
 #include "sim/restore.h"
 #include "sim/workload.h"
 
@@ -410,6 +411,7 @@ static void restore(struct run *r, const struct restore_point *p, uint64_t saved
     restore_disaster(r->restorer, p);
     expect_findings(r, saved_at);
     forget_since(r, p->at);
+    replica_work_forget_since(p->at);
     for (unsigned attempt = 0; attempt < 5 && refusal != RESTORE_ALLOWED && !c->failed; attempt++, silent = 0) {
         for (unsigned i = 0; i < c->opt.n_store; i++) {
             if (c->stores[i].server && (silent >> i & 1))
@@ -454,13 +456,14 @@ static void round_run(struct run *r)
 void restore_work_run(struct cluster *c, struct nemesis *n)
 {
     struct run r = {.c = c, .nemesis = n, .restorer = restorer_new(c), .rng = sim_stream(c->opt.seed, 0x5ab, 0),
-                    .n_owners = MIN(c->opt.n_client * c->opt.n_actor, ACTORS_MAX / 3u)};
+                    .n_owners = MIN(c->opt.n_client * c->opt.n_actor, (ACTORS_MAX - REPLICA_WORK_ACTORS) / 3u)};
 
     r.owners = tc_calloc(r.n_owners + 1, sizeof *r.owners);
     actors_start(&r, founder, 0);
     actors_await(&r, "at the start");
     cluster_run_until(c, sim_now(c->s) + 2 * NS_PER_S); /* The placement table is created. */
     actors_start(&r, worker, 0);
+    replica_work_start(c);
     nemesis_start(n, 0);
     for (unsigned i = 0; i < ROUNDS && !c->failed; i++)
         round_run(&r);

@@ -28,6 +28,7 @@
 #include "sim/nemesis.h"
 #include "sim/observer.h"
 #include "sim/protection.h"
+#include "sim/replica_work.h"
 #include "sim/restore_work.h"
 #include "sim/sim_options.h"
 #include "sim/stripe_oracle.h"
@@ -325,11 +326,11 @@ static bool run_one(void)
     if (opt.distant)
         move_clients(c, true);
     if (opt.restores) {
-        if (start(c) && stripe_work_start(c, n))
+        if (start(c) && replica_work_setup(c) && stripe_work_start(c, n))
             restore_work_run(c, n);
         if (!c->failed)
             check_members(c);
-    } else if (start(c) && (!opt.n_client || workload_setup(w)) && stripe_work_start(c, n)) {
+    } else if (start(c) && (!opt.n_client || workload_setup(w)) && replica_work_setup(c) && stripe_work_start(c, n)) {
         quota = opt.work & WORK_QUOTA ? quota_work_setup(c) : NULL;
         workload_lead_in(w);
         end = sim_now(c->s) + opt.duration_ns;
@@ -338,6 +339,7 @@ static bool run_one(void)
         outages = opt.work & WORK_OUTAGES ? outages_start(c) : NULL;
         if (quota)
             quota_work_start(c, quota);
+        replica_work_start(c);
         nemesis_start(n, end);
         keyring_start(c);
         if (opt.backup_ms)
@@ -365,12 +367,14 @@ static bool run_one(void)
         if (!c->failed && (!opt.backup_ms || backups_catch_up(c)))
             check_members(c);
     }
+    replica_work_verify(c);
     if ((opt.faults & FAULT_CLASSES) && opt.n_store && !c->failed)
         verify_stripes(c, w);
     if (c->protection && !c->failed)
         protection_verify(c);
     if (opt.hardware[0].machine && !opt.restores && !c->failed)
         verify_without_machine(c, w);
+    replica_work_stop(c); /* The last check writes to every file. */
     check_digests(c);
     if (!opt.restores && opt.n_store && !c->failed)
         check_access(c);
