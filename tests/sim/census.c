@@ -174,8 +174,12 @@ static void see_block(void *arg, const struct probe_block *b)
     struct census_version *v = version_learn(arg, b->block, b->vepoch, b->vseq);
 
     v->found_stub = v->found_stub || b->stub;
-    for (enum probe_source source = 0; !b->stub && !v->found_bytes && source < PROBE_SOURCES; source++)
-        v->found_bytes = b->bytes[source] && block_sum(b->bytes[source]) == b->sum;
+    for (enum probe_source source = 0; !b->stub && !v->found_stored && source < PROBE_SOURCES; source++) {
+        const bool intact = b->bytes[source] && block_sum(b->bytes[source]) == b->sum;
+
+        v->found_bytes = v->found_bytes || intact;
+        v->found_stored = intact && source != PROBE_JOURNAL;
+    }
 }
 
 static uint32_t count_among(const struct census *k, uint32_t nodes, const uint64_t *stores, uint32_t n)
@@ -205,9 +209,11 @@ static void update_version(struct census *k, struct census_version *v, unsigned 
     const bool had_bytes = v->bytes & bit, had_any = (v->bytes | v->stubs) & bit, has_any = v->found_bytes || v->found_stub;
     const bool lost = had_bytes ? !v->found_bytes : had_any && !has_any;
 
+    fault = fault || (v->spoiled & bit); /* A merge cannot notice corruption that follows its write. */
+    v->spoiled = fault && v->found_bytes && !v->found_stored ? v->spoiled | bit : v->spoiled & ~bit;
     v->bytes = v->found_bytes ? v->bytes | bit : v->bytes & ~bit;
     v->stubs = v->found_stub ? v->stubs | bit : v->stubs & ~bit;
-    v->found_bytes = v->found_stub = false;
+    v->found_bytes = v->found_stub = v->found_stored = false;
     v->chunk->nodes |= has_any ? bit : 0;
     if (has_any && !had_any) {
         v->struck &= ~bit;
