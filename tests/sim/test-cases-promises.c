@@ -335,6 +335,34 @@ START_TEST(status_explains_a_drain_that_keeps_former_replicas)
 }
 END_TEST
 
+/* No group names node 2 any more, but it would delete the only replicas of its zone on its return. */
+START_TEST(drain_of_former_replicas_needs_a_confirmation)
+{
+    start(1, 1, 4, 3, true);
+    AWAIT(chunks_on(2) == 1);
+    node_power_cut(2);
+    AWAIT(holds_nothing(2));
+    run(NODE_DRAIN, 2, NOTHING, "replicated data would survive the loss of 1 zone instead of 2");
+    run(NODE_REMOVE, 2, NOTHING, NULL);
+}
+END_TEST
+
+/* Node 2 is being drained and has only former replicas, which it keeps for as long as node 5 may come back. */
+START_TEST(removal_that_releases_former_replicas_needs_a_confirmation)
+{
+    start(1, 1, 6, 3, true);
+    node_power_cut(5);
+    AWAIT(holds_nothing(5) && chunks_on(2) == 1);
+    run(NODE_DRAIN, 2, NOTHING, NULL);
+    node_power_cut(2);
+    AWAIT(holds_nothing(2));
+    run(NODE_REMOVE, 5, NOTHING, "`tercet node remove 5 --survive=1`");
+    store_boot(node_at(2));
+    run_ms(2000);
+    run(NODE_REMOVE, 5, NOTHING, "`tercet node remove 5 --survive=1`");
+}
+END_TEST
+
 /* Every node is a machine of its own, so the crowded zone says nothing about machines and disks. */
 START_TEST(acceptance_gives_up_only_what_is_lacking)
 {
@@ -368,6 +396,7 @@ int main(void)
         urgent_round_leaves_out_the_crowding_holder, crowded_stripe_is_not_sealed_later, former_replica_makes_up_for_a_crowded_group,
         promise_grows_with_the_cluster,
         former_replica_of_another_kind_stays, status_explains_a_drain_that_keeps_former_replicas,
+        drain_of_former_replicas_needs_a_confirmation, removal_that_releases_former_replicas_needs_a_confirmation,
         acceptance_gives_up_only_what_is_lacking, unrecorded_promise_is_kept,
     };
 

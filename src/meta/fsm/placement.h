@@ -26,8 +26,14 @@ struct placement_store {
     bool foreign; /* It has another kind of disk than the table uses. */
     bool awaited; /* It is down, but not yet for so long that its groups would be rebuilt. */
     bool stocked; /* It may have replicas, even of groups that it has left. */
+    bool gone;    /* It has been replaced or removed, and so deletes nothing if it returns. */
     uint64_t device; /* as in struct site */
 };
+
+static inline bool placement_serves(const struct placement_store *node)
+{
+    return node->alive && !node->failing;
+}
 
 static inline struct site placement_site(const struct placement_store *node)
 {
@@ -134,7 +140,7 @@ TC_MUST_CHECK int placement_compute(const struct placement_task *t, uint64_t *re
 bool *placement_members(const struct placement_task *t);
 /*
  * What the groups could survive on the nodes that are to stay in the table, even those that are full or down. @with_leaving adds the
- * @members that are up but have been given up.
+ * nodes that have been given up: for a layout its working @members, and otherwise all that are not gone, since they may have replicas.
  */
 struct survival placement_best(const struct placement_task *t, const struct placement_seat *seats, const bool *members, bool with_leaving);
 

@@ -250,7 +250,7 @@ static void keep(struct planner *p, uint32_t pg)
 
 static bool still_serves(const struct planner *p, uint32_t seat)
 {
-    return seat != NOBODY && p->t->stores[seat].alive && !p->t->stores[seat].failing;
+    return seat != NOBODY && placement_serves(&p->t->stores[seat]);
 }
 
 /* Spares for the places nobody has. False: not for all. */

@@ -14,7 +14,7 @@ static bool is_relied_on(const struct placement_store *node, enum reliance relia
 {
     const bool expected = node->role != PLACEMENT_OUT || node->awaited;
 
-    return reliance == RELY_ON_ALL || (node->alive && !node->failing) || (reliance == RELY_ON_EXPECTED && expected);
+    return reliance == RELY_ON_ALL || placement_serves(node) || (reliance == RELY_ON_EXPECTED && expected);
 }
 
 /* A node that is new to @g always counts, because its transition cannot end without it. */
@@ -111,8 +111,9 @@ struct survival placement_best(const struct placement_task *t, const struct plac
     for (uint32_t i = 0; i < t->n_stores; i++) {
         const struct placement_store *node = &t->stores[i];
         const bool stays = node->foreign ? members[i] || (!t->parity && node->stocked) : node->role != PLACEMENT_OUT || node->lost;
+        const bool leaves = t->parity ? members[i] && placement_serves(node) : !node->foreign && !node->gone;
 
-        if (stays || (with_leaving && members[i] && node->alive))
+        if (stays || (with_leaving && leaves))
             candidates[n++] = seat_domains(&seats[i]);
     }
     best = survival_best(candidates, n, t->n, members_needed(t));

@@ -18,7 +18,7 @@ struct departure_cost {
 };
 
 /* What the table survives without @store, and what it owes. It owes no more than it has, or than its nodes could give it. */
-static struct departure_cost cost_of_departure(struct meta_server *s, const struct layout *l, uint64_t store)
+static struct departure_cost cost_of_departure(struct meta_server *s, const struct layout *l, uint64_t store, bool removed)
 {
     struct placement_task t = table_task(s, l, l ? l->shape.disks : default_disks(s));
     struct placement_store *stores = (struct placement_store *)t.stores, *node = &stores[placement_find(stores, t.n_stores, store)];
@@ -30,7 +30,7 @@ static struct departure_cost cost_of_departure(struct meta_server *s, const stru
     cost.owed = placement_best(&t, seats, members, node->role == PLACEMENT_OUT && !node->lost && !node->foreign);
     node->role = PLACEMENT_OUT;
     node->lost = node->foreign = false;
-    node->alive = l ? node->alive && !node->failing : true; /* Nothing but this check protects replicas from a node that comes back. */
+    node->gone = removed;
     cost.owed = survival_min(cost.owed, placement_best(&t, seats, members, true));
     cost.owed = l ? survival_min(cost.owed, t.promised) : cost.owed;
     cost.left = placement_best(&t, seats, members, false);
@@ -67,7 +67,7 @@ int promises_judge_departure(struct meta_server *s, const struct node_admin_req 
         return -TC_E_AGAIN;
     for (uint32_t i = 0; i <= layout_count(c); i++) {
         const struct layout *l = i ? &c->layouts[i - 1] : NULL;
-        const struct departure_cost cost = cost_of_departure(s, l, st->store);
+        const struct departure_cost cost = cost_of_departure(s, l, st->store, req->admin == STORE_REMOVE);
         const struct survival lowered = survival_max(cost.left, accepted);
 
         if (!survival_keeps(cost.left, survival_min(cost.owed, accepted)))
