@@ -12,6 +12,7 @@
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/placement_space.h"
 #include "meta/nodes/server_promises.h"
+#include "meta/nodes/server_table_plans.h"
 #include "meta/server/server_internal.h"
 
 #define DRIFT_NS (5 * NS_PER_S)      /* A node's figures disagree for about this long after writes and deletions. */
@@ -101,7 +102,7 @@ struct layout_space capacity_of_layout(struct meta_server *s, const struct space
         if (!disk_kind_fits(node_disk_kind(s, stores[i].store), shape.disks))
             stores[i].role = PLACEMENT_OUT;
     }
-    fits = space_of_layout(space, stores, shape.k, shape.m, layout_promised(l));
+    fits = space_of_layout(space, stores, shape.k, shape.m, promise_in_force(s, l));
     fits.free = space_bytes(fmin((double)fits.free, limit));
     free(stores);
     return stores_unheard(s) ? (struct layout_space){0} : fits;
