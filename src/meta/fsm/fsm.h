@@ -400,6 +400,8 @@ bool fsm_row_store(struct slice key, struct slice value, struct fsm_store *ret);
 /* All known stores, by id. Borrowed until the next fsm_apply(). */
 const struct fsm_store *fsm_stores(const struct fsm *f, uint32_t *ret_n);
 const struct fsm_store *fsm_store(const struct fsm *f, uint64_t store); /* NULL: unknown */
+/* Returns the directory that @node has now, as opposed to those that it has replaced, or NULL. */
+const struct fsm_store *fsm_store_of_node(const struct fsm *f, uint32_t node);
 /* One placement group (map.h). Borrowed until the next fsm_apply(); NULL: no table, or no such
  * group. */
 const struct map_pg *fsm_pg(const struct fsm *f, uint32_t pg);

@@ -33,6 +33,20 @@ const struct fsm_store *fsm_store(const struct fsm *f, uint64_t store)
     return store_find(f, store);
 }
 
+static struct fsm_store *store_of_node(const struct fsm *f, uint32_t node)
+{
+    for (uint32_t i = 0; i < f->n_stores; i++) {
+        if (f->stores[i].node == node && f->stores[i].state != STORE_REPLACED)
+            return &f->stores[i];
+    }
+    return NULL;
+}
+
+const struct fsm_store *fsm_store_of_node(const struct fsm *f, uint32_t node)
+{
+    return store_of_node(f, node);
+}
+
 void store_save(struct fsm *f, const struct fsm_store *st)
 {
     uint8_t row[512];
@@ -341,16 +355,12 @@ int op_store_register(struct fsm *f, const struct store_register_req *req)
 /* A store that was replaced is back and whole (PROTOCOL 6.1): the one that has its place gives it back. */
 static int take_back(struct fsm *f, struct fsm_store *st)
 {
-    struct fsm_store *other = NULL;
+    struct fsm_store *other = store_of_node(f, st->node);
 
     if (fsm_level(f) < LEVEL_TAKE_BACK)
         return -TC_E_INVAL;
     if (st->state != STORE_REPLACED)
         return 0; /* it was, already */
-    for (uint32_t i = 0; i < f->n_stores; i++) {
-        if (f->stores[i].node == st->node && f->stores[i].state != STORE_REPLACED)
-            other = &f->stores[i];
-    }
     st->state = STORE_UP;
     map_touch(f);
     if (other) {
@@ -399,12 +409,8 @@ static bool others_suffice(const struct fsm *f, const struct fsm_store *leaving)
 
 int op_store_admin(struct fsm *f, const struct node_admin_req *cmd)
 {
-    struct fsm_store *st = NULL;
+    struct fsm_store *st = store_of_node(f, cmd->node);
 
-    for (uint32_t i = 0; i < f->n_stores; i++) {
-        if (f->stores[i].node == cmd->node && f->stores[i].state != STORE_REPLACED)
-            st = &f->stores[i];
-    }
     if (!st)
         return -TC_E_NOENT;
     if (cmd->admin > STORE_REMOVE)

@@ -46,18 +46,6 @@ struct newcomer {
 
 /* ---- whether the placement groups can do without a node ---- */
 
-static const struct fsm_store *store_at(struct meta_server *s, uint32_t node)
-{
-    uint32_t n;
-    const struct fsm_store *st = fsm_stores(s->fsm, &n);
-
-    for (uint32_t i = 0; i < n; i++) {
-        if (st[i].node == node && st[i].state != STORE_REPLACED)
-            return &st[i];
-    }
-    return NULL;
-}
-
 /*
  * Returns whether the replicas on @store are readable and, with @whole, have no known gaps. The node must have been heard after @since,
  * because one that lost power together with the old node still counts as up for a moment.
@@ -269,7 +257,7 @@ static void refuse(struct meta_server *s, const struct request *q, uint32_t wait
 bool replacement_waits(struct meta_server *s, const struct request *q)
 {
     const struct store_register_req *req = q->msg;
-    const struct fsm_store *old = store_at(s, req->node);
+    const struct fsm_store *old = fsm_store_of_node(s->fsm, req->node);
     uint64_t now = env_now(s->env);
     struct lead *l = s->lead;
     char what[TEXT_MAX], cure[TEXT_MAX], *why;
@@ -361,7 +349,7 @@ bool replaced_node_returns(struct meta_server *s, const struct request *q)
 
     if (req->empty || (st && st->state != STORE_REPLACED))
         return false;
-    other = store_at(s, req->node);
+    other = fsm_store_of_node(s->fsm, req->node);
     if (!st || st->node != req->node || older(st, req))
         answer_gone(s, q);
     else if (other && store_may_live(s, other->store))
@@ -379,7 +367,7 @@ bool replaced_node_returns(struct meta_server *s, const struct request *q)
 
 int replacement_approve(struct meta_server *s, uint32_t node)
 {
-    const struct fsm_store *old = store_at(s, node);
+    const struct fsm_store *old = fsm_store_of_node(s->fsm, node);
     struct newcomer *c = NULL;
 
     if (!old)

@@ -40,23 +40,11 @@ static struct departure_cost cost_of_departure(struct meta_server *s, const stru
     return cost;
 }
 
-static const struct fsm_store *store_of_node(struct meta_server *s, uint32_t node)
-{
-    uint32_t n;
-    const struct fsm_store *st = fsm_stores(s->fsm, &n);
-
-    for (uint32_t i = 0; i < n; i++) {
-        if (st[i].node == node && st[i].state != STORE_REPLACED)
-            return &st[i];
-    }
-    return NULL;
-}
-
 int promises_judge_departure(struct meta_server *s, const struct node_admin_req *req, struct layout_promise promises[LAYOUTS_MAX],
                              struct node_admin_req *out)
 {
     const struct classes *c = fsm_classes(s->fsm);
-    const struct fsm_store *st = store_of_node(s, req->node);
+    const struct fsm_store *st = fsm_store_of_node(s->fsm, req->node);
     const struct survival accepted = survival_uniform(req->accepts - 1); /* Without a confirmation, this exceeds every promise. */
 
     *out = (struct node_admin_req){.node = req->node, .admin = req->admin, .promises.items = promises};
