@@ -281,6 +281,31 @@ START_TEST(stripes_get_the_safest_code_among_the_users)
 }
 END_TEST
 
+START_TEST(a_name_in_the_default_class_hides_no_code_of_a_clone)
+{
+    const uint64_t file = store(dirs[WEAK], "file", SIZE), clone = copy(file, dirs[WEAK], "clone");
+
+    OK(w_link(&w, clone, dirs[DEFAULT], "plain"));
+    (void)noticed(0);
+    OK(w_link(&w, clone, dirs[NARROW], "link"));
+    DUE(file, DEFAULT);
+    ck_assert_uint_eq(fsm_class_of_stripes(w.f, file), ids[NARROW]);
+    ck_assert_uint_gt(noticed(file), 0);
+    OK(w_unlink(&w, dirs[NARROW], "link", false));
+    DUE(file, DEFAULT);
+    ck_assert_uint_eq(fsm_class_of_stripes(w.f, file), ids[WEAK]);
+    OK(w_link(&w, clone, dirs[WIDE], "link"));
+    snapshot(false);
+    OK(w_truncate(&w, clone, 0, 0));
+    (void)settle();
+    DUE(file, DEFAULT);
+    ck_assert_uint_eq(fsm_class_of_stripes(w.f, file), ids[WIDE]);
+    snapshot(true);
+    (void)settle();
+    DUE(file, WEAK);
+}
+END_TEST
+
 START_TEST(a_snapshot_keeps_the_claim_of_a_truncated_clone)
 {
     const uint64_t first = store(dirs[WEAK], "first", SIZE), second = store(dirs[WEAK], "second", SIZE);
@@ -752,7 +777,7 @@ int main(void)
                                   an_upgrade_counts_older_clones_and_links, stripes_get_the_safest_code_among_the_users,
                                   a_snapshot_keeps_the_claim_of_a_truncated_clone, the_trash_keeps_the_claim_of_a_truncated_clone,
                                   a_restore_without_snapshots_ends_their_claims, a_clone_into_the_default_class_is_counted_or_refused,
-                                  restarts_change_no_row};
+                                  a_name_in_the_default_class_hides_no_code_of_a_clone, restarts_change_no_row};
     Suite *suite = suite_create("fsm-class-sharing");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

@@ -3,49 +3,78 @@
  * Gives blocks that several files or names share the safest of their classes (PROTOCOL 23.5).
  *
  * A clone has a *claim* on every file in its chain of bases, and each directory of a file with hard links has one on that file. A claim's
- * row records the class and the files for which it is counted, so it can be withdrawn when those no longer exist. Each file's *tallies*
- * count its claims by class, which makes the cost of a query independent of their number.
+ * row records its demand and the files for which it is counted, so it can be withdrawn when those no longer exist. Each file's *tallies*
+ * count its claims by demand, which makes the cost of a query independent of their number.
  */
 #include "common/wire/migration.h"
 #include "meta/class/reclassify_int.h"
 
+/*
+ * Stripes never return to the default class, so its users must not hide the code that others need. A *demand* is therefore the safest class
+ * among some users, or the safest code with this bit if another of them has the default class. It is 0 if there are no users.
+ */
+#define AND_DEFAULT (UINT64_C(1) << 62)
+
 struct claim {
-    uint64_t class_id; /* 0: there is no claim */
+    uint64_t demand; /* 0: there is no claim */
     uint64_t files[BASES_MAX];
     uint32_t n;
 };
 
-/* ---- Tallies: pairs of a class, which may have been removed since, and a count that is not 0 ---- */
+/* ---- Demands ---- */
 
-/* Ignores the claims of the class @except, and returns 0 if there are no others. */
-static uint64_t tally_safest(struct fsm *f, enum class_row tally, uint64_t file, uint64_t except)
+static uint64_t demand_class(uint64_t demand)
+{
+    return demand & AND_DEFAULT ? CLASS_DEFAULT : demand;
+}
+
+static uint64_t demand_code(uint64_t demand)
+{
+    return demand == CLASS_DEFAULT ? 0 : demand & ~AND_DEFAULT;
+}
+
+static uint64_t demand_join(const struct fsm *f, uint64_t a, uint64_t b)
+{
+    const uint64_t code = class_safer(f->classes, demand_code(a), demand_code(b));
+
+    if (demand_class(a) != CLASS_DEFAULT && demand_class(b) != CLASS_DEFAULT)
+        return code;
+    return code ? code | AND_DEFAULT : CLASS_DEFAULT;
+}
+
+/* The class in a stored demand may have been removed since. */
+static uint64_t demand_resolve(struct fsm *f, uint64_t stored)
+{
+    return demand_join(f, class_resolve(f, stored & ~AND_DEFAULT), stored & AND_DEFAULT ? CLASS_DEFAULT : 0);
+}
+
+/* ---- Tallies: pairs of a demand and a count that is not 0 ---- */
+
+static uint64_t tally_demand(struct fsm *f, enum class_row tally, uint64_t file)
 {
     struct kv_value row = {0};
-    uint64_t safest = 0;
+    uint64_t demand = 0;
 
     if (row_get(f, class_key(tally, file), &row) < 0)
         return 0;
-    for (struct rowget g = rowget_of(value_slice(&row)); g.p < g.end && !g.bad; (void)get_u64(&g)) {
-        const uint64_t id = class_resolve(f, get_u64(&g));
-
-        safest = id == except ? safest : class_safer(f->classes, safest, id);
-    }
+    for (struct rowget g = rowget_of(value_slice(&row)); g.p < g.end && !g.bad; (void)get_u64(&g))
+        demand = demand_join(f, demand, demand_resolve(f, get_u64(&g)));
     kv_value_free(&row);
-    return safest;
+    return demand;
 }
 
 /* A claim with the class of the file's home changes nothing. */
-static void claims_changed(struct reclassify *r, uint64_t file, uint64_t class_id)
+static void claims_changed(struct reclassify *r, uint64_t file, uint64_t demand)
 {
     struct inode room;
     const struct inode *in = inode_peek(r->f, file, &room);
 
     work_spend(&r->budget, WORK_ROWS, 4);
-    if (!in || (may_be_striped(r->f, in) && (!in->home || class_of_home(r->f, in) != class_id)))
+    if (!in || (may_be_striped(r->f, in) && (!in->home || class_of_home(r->f, in) != demand)))
         notice_add(r, file);
 }
 
-static void tally_add(struct reclassify *r, enum class_row tally, uint64_t file, uint64_t class_id, int64_t change)
+static void tally_add(struct reclassify *r, enum class_row tally, uint64_t file, uint64_t demand, int64_t change)
 {
     const struct key key = class_key(tally, file);
     struct kv_value old = {0};
@@ -61,7 +90,7 @@ static void tally_add(struct reclassify *r, enum class_row tally, uint64_t file,
             io_fail(r->f, -TC_E_DAMAGED);
             break;
         }
-        if (id == class_id) {
+        if (id == demand) {
             before = count;
         } else {
             put_u64(&b, id);
@@ -70,7 +99,7 @@ static void tally_add(struct reclassify *r, enum class_row tally, uint64_t file,
     }
     kv_value_free(&old);
     if ((int64_t)before + change > 0) {
-        put_u64(&b, class_id);
+        put_u64(&b, demand);
         put_u64(&b, before + (uint64_t)change);
     }
     if (b.p > row)
@@ -80,7 +109,7 @@ static void tally_add(struct reclassify *r, enum class_row tally, uint64_t file,
     free(row);
     work_spend(&r->budget, WORK_ROWS, 2);
     if (!before || !(before + (uint64_t)change))
-        claims_changed(r, file, class_id);
+        claims_changed(r, file, demand);
 }
 
 bool has_claiming_clones(struct fsm *f, uint64_t file)
@@ -115,7 +144,7 @@ static struct claim claim_get(struct reclassify *r, uint64_t ino, uint64_t dir)
     if (row_get(r->f, claim_key(ino, dir), &row) < 0)
         return c;
     g = rowget_of(value_slice(&row));
-    c.class_id = get_u64(&g);
+    c.demand = get_u64(&g);
     while (g.p < g.end && !g.bad && c.n < BASES_MAX)
         c.files[c.n++] = get_u64(&g);
     if (g.bad || g.p < g.end)
@@ -131,25 +160,30 @@ static bool claim_replace(struct reclassify *r, uint64_t ino, uint64_t dir, cons
     uint8_t row[(1 + BASES_MAX) * sizeof(uint64_t)];
     struct rowbuf b = {row, row + sizeof(row), false};
 
-    if (c->class_id == old->class_id && c->n == old->n && memcmp(c->files, old->files, c->n * sizeof(c->files[0])) == 0)
+    if (c->demand == old->demand && c->n == old->n && memcmp(c->files, old->files, c->n * sizeof(c->files[0])) == 0)
         return false;
-    put_u64(&b, c->class_id);
+    put_u64(&b, c->demand);
     for (uint32_t i = 0; i < c->n; i++) {
         put_u64(&b, c->files[i]);
-        tally_add(r, tally, c->files[i], c->class_id, 1);
+        tally_add(r, tally, c->files[i], c->demand, 1);
     }
     for (uint32_t i = 0; i < old->n; i++)
-        tally_add(r, tally, old->files[i], old->class_id, -1);
-    if (c->class_id)
+        tally_add(r, tally, old->files[i], old->demand, -1);
+    if (c->demand)
         row_put(r->f, claim_key(ino, dir), row, (size_t)(b.p - row));
     else
         row_del(r->f, claim_key(ino, dir));
     return true;
 }
 
+static uint64_t demand_of_names(struct fsm *f, const struct inode *in)
+{
+    return demand_join(f, class_of_home(f, in), in->listed ? tally_demand(f, ROW_LINKS, in->ino) : 0);
+}
+
 static uint64_t class_of_names(struct fsm *f, const struct inode *in)
 {
-    return class_safer(f->classes, class_of_home(f, in), in->listed ? tally_safest(f, ROW_LINKS, in->ino, 0) : 0);
+    return demand_class(demand_of_names(f, in));
 }
 
 void claim_link(struct reclassify *r, uint64_t ino, uint64_t dir, bool listed)
@@ -179,9 +213,9 @@ void class_version_kept(struct fsm *f, struct inode *version, const struct inode
         version->class_id = class_of_names(f, in);
 }
 
-static struct claim claim_on_chain(struct reclassify *r, uint64_t state, uint64_t class_id)
+static struct claim claim_on_chain(struct reclassify *r, uint64_t state, uint64_t demand)
 {
-    struct claim c = {.class_id = class_id};
+    struct claim c = {.demand = demand};
     struct inode room;
 
     for (const struct inode *in = inode_peek(r->f, state, &room); in && c.n < BASES_MAX;) {
@@ -203,7 +237,7 @@ void claim_retain(struct reclassify *r, uint64_t ino, uint64_t state)
     if (!in || !has_class(r->f, in))
         return;
     old = claim_get(r, state, 0);
-    c = claim_on_chain(r, state, class_safer(r->f->classes, class_of_names(r->f, in), old.n ? class_resolve(r->f, old.class_id) : 0));
+    c = claim_on_chain(r, state, demand_join(r->f, demand_of_names(r->f, in), old.n ? demand_resolve(r->f, old.demand) : 0));
     (void)claim_replace(r, state, 0, &old, &c);
 }
 
@@ -214,14 +248,14 @@ void claim_clone(struct reclassify *r, uint64_t ino, const struct inode *clone)
 
     if (clone && clone->state.file) {
         c = clone->state.kept_rows ? old : c;
-    } else if (!clone && old.class_id) {
+    } else if (!clone && old.demand) {
         const uint64_t retained = class_of_retained(r->f, ino);
 
         work_spend(&r->budget, WORK_ITERATORS, 8);
         c = retained ? old : c;
-        c.class_id = retained;
-    } else if (clone && clone->base.state && (old.class_id || has_class(r->f, clone))) {
-        c = claim_on_chain(r, clone->base.state, class_of_names(r->f, clone));
+        c.demand = retained;
+    } else if (clone && clone->base.state && (old.demand || has_class(r->f, clone))) {
+        c = claim_on_chain(r, clone->base.state, demand_of_names(r->f, clone));
     }
     (void)claim_replace(r, ino, 0, &old, &c);
 }
@@ -260,7 +294,7 @@ uint64_t fsm_class_due(struct fsm *f, uint64_t ino)
     if (!f->classes || ino_is_view(ino))
         return fsm_class_of(f, ino);
     in = inode_peek(f, ino, &room);
-    clones = tally_safest(f, ROW_CLONES, ino, 0);
+    clones = demand_class(tally_demand(f, ROW_CLONES, ino));
     if (claims_enabled(f)) {
         const struct reclassify_progress p = reclassify_progress(f);
 
@@ -283,8 +317,8 @@ uint64_t fsm_class_of_stripes(struct fsm *f, uint64_t ino)
         return 0;
     in = inode_peek(f, ino, &room);
     own = !in ? class_of_retained(f, ino) : has_class(f, in) ? class_of_home(f, in) : 0;
-    others = class_safer(f->classes, tally_safest(f, ROW_CLONES, ino, CLASS_DEFAULT), tally_safest(f, ROW_LINKS, ino, CLASS_DEFAULT));
-    return own == CLASS_DEFAULT ? others : class_safer(f->classes, own, others);
+    others = demand_join(f, tally_demand(f, ROW_CLONES, ino), tally_demand(f, ROW_LINKS, ino));
+    return demand_code(demand_join(f, own, others));
 }
 
 static bool may_be_coded(struct fsm *f, uint64_t file, uint64_t size)
