@@ -93,9 +93,9 @@ static struct domains *label_nodes(const struct meta_status *leader, const struc
 
 enum change { UNCHANGED, DEPARTED, MERGED };
 
-/* The most that the table can survive after the @change to the nodes of @d. */
+/* The most that the table can survive after the @change to the nodes of @d. With @at_once, others count only if they can take data. */
 static struct survival best_case(const struct meta_status *leader, const struct departure *d, const struct status_layout *l,
-                                 const char *table, enum change change)
+                                 const char *table, enum change change, bool at_once)
 {
     struct domains *labels = label_nodes(leader, d, change == MERGED);
     struct survival best;
@@ -103,7 +103,7 @@ static struct survival best_case(const struct meta_status *leader, const struct 
 
     for (size_t i = 0; i < leader->nodes.n; i++) {
         const struct status_node *n = &leader->nodes.items[i];
-        const bool leaves = d->leaves(n, d->arg), stays = d->spread ? remains(n, d, "") : !leaves && n->admin != ADMIN_DRAIN;
+        const bool leaves = d->leaves(n, d->arg), stays = at_once ? remains(n, d, "") : !leaves && n->admin != ADMIN_DRAIN;
         const bool holds = (!table && n->chunks) || is_member(leader, n, l, table);
 
         if ((stays || (leaves && change != DEPARTED)) && (fits(n, l->disks) || holds))
@@ -116,12 +116,15 @@ static struct survival best_case(const struct meta_status *leader, const struct 
 }
 
 static void weigh_table(const struct meta_status *leader, const struct departure *d, const struct status_layout *l, const char *table,
-                        enum change change, struct weakening *worst)
+                        enum change change, bool at_once, struct weakening *worst)
 {
-    const struct survival before = best_case(leader, d, l, table, UNCHANGED), after = best_case(leader, d, l, table, change);
+    const struct survival before = best_case(leader, d, l, table, UNCHANGED, at_once);
+    const struct survival after = best_case(leader, d, l, table, change, at_once);
     const struct survival promised = !table ? before : l->promised.present ? survival_from_status(&l->promised) : survival_uniform(1);
     const struct survival owed = survival_min(before, promised);
-    const enum domain_level level = survival_shortfall(after, survival_min(owed, survival_uniform(d->accepts - 1)));
+    /* A confirmation lowers a promise only to what all remaining nodes allow, so it ends no wait for those that cannot take data now. */
+    const struct survival least = at_once ? best_case(leader, d, l, table, change, false) : survival_uniform(d->accepts - 1);
+    const enum domain_level level = survival_shortfall(after, survival_min(owed, least));
     char *name;
 
     if (level == DOMAIN_LEVELS || (worst->text && worst->survived <= survival_level(after, level)))
@@ -139,7 +142,7 @@ static struct status_layout replicas_of(const struct meta_status *leader)
     return (struct status_layout){.name = CLASS_DEFAULT_NAME, .k = 1, .m = leader->n - 1, .disks = leader->default_disks};
 }
 
-static struct weakening weigh_tables(const struct meta_status *leader, const struct departure *d, enum change change)
+static struct weakening weigh_tables(const struct meta_status *leader, const struct departure *d, enum change change, bool at_once)
 {
     const struct status_layout replicas = replicas_of(leader);
     struct weakening worst = {0};
@@ -148,20 +151,25 @@ static struct weakening weigh_tables(const struct meta_status *leader, const str
         return worst;
     for (size_t i = 0; i < leader->layouts.n; i++) {
         if (*leader->holder_sets.tables.items[i]) /* Only then has its code been checked. */
-            weigh_table(leader, d, &leader->layouts.items[i], leader->holder_sets.tables.items[i], change, &worst);
+            weigh_table(leader, d, &leader->layouts.items[i], leader->holder_sets.tables.items[i], change, at_once, &worst);
     }
-    weigh_table(leader, d, &replicas, NULL, change, &worst);
+    weigh_table(leader, d, &replicas, NULL, change, at_once, &worst);
     return worst;
 }
 
 struct weakening class_weakening(const struct meta_status *leader, const struct departure *d)
 {
-    return weigh_tables(leader, d, DEPARTED);
+    return weigh_tables(leader, d, DEPARTED, false);
+}
+
+struct weakening class_weakening_at_once(const struct meta_status *leader, const struct departure *d)
+{
+    return weigh_tables(leader, d, DEPARTED, true);
 }
 
 struct weakening class_weakening_by_device(const struct meta_status *leader, const struct departure *d)
 {
-    return weigh_tables(leader, d, MERGED);
+    return weigh_tables(leader, d, MERGED, false);
 }
 
 /* ---- Space ---- */

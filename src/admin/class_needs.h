@@ -7,7 +7,7 @@
 struct departure {
     bool (*leaves)(const struct status_node *n, const void *arg);
     const void *arg;
-    bool spread;      /* A whole server leaves, and only the nodes that can take data at once count as remaining. */
+    bool spread;      /* A whole server leaves, so nodes without a zone are counted by their host. */
     uint32_t accepts; /* as in node_admin_req */
 };
 
@@ -18,7 +18,8 @@ struct weakening {
 
 /* Finds the table that would survive least among those that would break their promise. The text is NULL if there is none. */
 struct weakening class_weakening(const struct meta_status *leader, const struct departure *d);
-
+/* The same for a drain that would wait for nodes that are down, full or in maintenance, whatever the operator accepts. */
+struct weakening class_weakening_at_once(const struct meta_status *leader, const struct departure *d);
 /* The same if the nodes that @d selects stayed, but came to share one device. */
 struct weakening class_weakening_by_device(const struct meta_status *leader, const struct departure *d);
 /* Counts the remaining nodes with @disks, which is empty for any kind, that can take data at once. */

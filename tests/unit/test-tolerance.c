@@ -216,6 +216,25 @@ START_TEST(a_server_leaves_only_if_the_classes_fit)
 }
 END_TEST
 
+/* Each of the machines has three hard disks. */
+START_TEST(no_confirmation_lets_a_server_leave_while_its_successor_is_down)
+{
+    const struct departure server = {.leaves = is_on, .arg = "m0", .spread = true, .accepts = 1};
+    struct meta_status status;
+    char *text;
+
+    with_layouts(4, 15, 1, "04050608090a;", &status);
+    ck_assert_ptr_null(class_weakening_at_once(&status, &server).text);
+    for (size_t i = 1; i < status.nodes.n; i += 4)
+        status.nodes.items[i].state = NODE_DOWN;
+    ck_assert_ptr_null(class_weakening(&status, &(struct departure){.leaves = is_on, .arg = "m0", .spread = true}).text);
+    text = class_weakening_at_once(&status, &server).text;
+    ck_assert_pstr_eq(text, "the class archive would survive the loss of 0 machines instead of 1");
+    free(text);
+    status_fini(&status);
+}
+END_TEST
+
 START_TEST(a_server_leaves_only_if_its_fragments_fit)
 {
     const struct departure first = {.leaves = is_on, .arg = "m0"};
@@ -309,6 +328,7 @@ int main(void)
     tcase_add_loop_test(tc, judges_holder_groups, 0, (int)ARRAY_SIZE(holder_cases));
     tcase_add_test(tc, finds_one_crowded_group_among_all);
     tcase_add_test(tc, a_server_leaves_only_if_its_fragments_fit);
+    tcase_add_test(tc, no_confirmation_lets_a_server_leave_while_its_successor_is_down);
     tcase_add_test(tc, a_class_needs_its_holder_of_another_kind);
     tcase_add_loop_test(tc, a_server_leaves_only_if_the_classes_fit, 0, 3);
     tcase_add_loop_test(tc, advises_on_classes, 0, (int)ARRAY_SIZE(class_cases));

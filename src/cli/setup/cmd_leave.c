@@ -89,12 +89,20 @@ static int check_classes(const struct leave *l)
     const struct departure d = {.leaves = is_local, .spread = true,
                                 .accepts = cli_given(l->s.cli, "survive") ? (uint32_t)l->survive + 1 : 0};
     const char *need = cli_keep(class_needs(&l->doc, &d));
-    const struct weakening w = need ? (struct weakening){0} : class_weakening(&l->doc, &d);
+    struct weakening w;
 
+    if (need)
+        return cli_fail(l->s.cli, FAIL_REFUSED, "%s; nothing was changed. Join another server first", need);
+    w = class_weakening_at_once(&l->doc, &d);
+    if (w.text)
+        return cli_fail(l->s.cli, FAIL_REFUSED, "without this server, %s while other storage nodes are down, full or in maintenance; "
+                        "nothing was changed. Restore or remove those that `tercet status` lists, or join another server first",
+                        cli_keep(w.text));
+    w = class_weakening(&l->doc, &d);
     if (w.text)
         return cli_fail(l->s.cli, FAIL_REFUSED, "without this server, %s; nothing was changed. Join another server first, or accept that "
                         "with `tercet leave --survive=%u`", cli_keep(w.text), w.survived);
-    return need ? cli_fail(l->s.cli, FAIL_REFUSED, "%s; nothing was changed. Join another server first", need) : 0;
+    return 0;
 }
 
 /* Fails unless enough other hosts remain for the replication factor and the storage classes. */
