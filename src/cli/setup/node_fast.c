@@ -15,6 +15,7 @@
 
 #include "admin/class_needs.h"
 #include "cli/setup/join.h"
+#include "common/env/block_device.h"
 #include "common/store/space_reserve.h"
 #include "storage/server/disk_info.h"
 
@@ -97,28 +98,49 @@ static int check_target(const struct move *m)
     return m->asked->rebuild ? 0 : setup_fast_space(m->s, m->node->data, bytes + 2 * SPACE_RESERVE_MAX);
 }
 
-/* The filesystem on which @path is, or would be created. */
-static dev_t filesystem_of(const char *path)
+/* What a directory is stored on, or would be if it were created. */
+struct medium {
+    dev_t filesystem;
+    struct block_stack stack;
+};
+
+static struct medium medium_of(const char *path)
 {
     char *copy = tc_strdup(path), *at = copy;
     struct stat st = {0};
+    struct medium medium;
 
     while (stat(at, &st) < 0 && strlen(at) > 1)
         at = dirname(at);
+    medium = (struct medium){st.st_dev, block_stack_of_dir(at)};
     free(copy);
-    return st.st_dev;
+    return medium;
 }
 
-/* Whether the node will keep files on the filesystem of the new fast device. */
+/* Like the leader (PROTOCOL 6.14), this also counts the partitions and volumes of one disk. */
+static bool fail_together(const char *path, const char *other)
+{
+    struct medium a = medium_of(path), b = medium_of(other);
+    bool together = a.filesystem == b.filesystem;
+
+    for (size_t i = 0; i < a.stack.n_disks; i++) {
+        for (size_t k = 0; k < b.stack.n_disks; k++)
+            together = together || strcmp(a.stack.disks[i], b.stack.disks[k]) == 0;
+    }
+    block_stack_fini(&a.stack);
+    block_stack_fini(&b.stack);
+    return together;
+}
+
+/* Whether the node will keep files on the new fast device. */
 static bool will_share(const struct status_node *n, const void *arg)
 {
     const struct move *m = arg;
     const struct config_node *other = config_storage(m->config, n->node);
-    const dev_t fast = filesystem_of(m->s->fast);
 
     if (!other || !setup_endpoint_here(other->endpoint))
         return false;
-    return other == m->node || filesystem_of(other->data) == fast || (other->fast && filesystem_of(other->fast) == fast);
+    return other == m->node || fail_together(m->s->fast, other->data) || (other->fast && fail_together(m->s->fast, other->fast));
 }
 
 static int check_promises(const struct move *m)
@@ -127,7 +149,7 @@ static int check_promises(const struct move *m)
     struct meta_status leader = {0};
     struct weakening w = {0};
 
-    if (m->s->fast[0] && !m->asked->rebuild && leader_fetch(m->s->f, m->members, NULL, &leader))
+    if (m->s->fast[0] && leader_fetch(m->s->f, m->members, NULL, &leader))
         w = class_weakening_by_device(&leader, &sharing);
     status_fini(&leader);
     if (!w.text)

@@ -2,6 +2,7 @@
 /* Implements block_device.h by following partitions to their disks, and stacked devices through their `slaves` directories. */
 #include "common/env/block_device.h"
 
+#include <fcntl.h>
 #include <glob.h>
 #include <stdlib.h>
 #include <string.h>
@@ -148,6 +149,20 @@ void block_stack_of_mount(const char *sysfs, const struct mountinfo *mount, stru
         add_btrfs(out, sysfs, mount->source);
     free(real);
     free(link);
+}
+
+struct block_stack block_stack_of_dir(const char *dir)
+{
+    struct mountinfo *mount = tc_calloc(1, sizeof *mount);
+    int fd = open(dir, O_PATH | O_CLOEXEC);
+    struct block_stack stack = {0};
+
+    if (fd >= 0 && mountinfo_of_fd(fd, mount))
+        block_stack_of_mount("/sys", mount, &stack);
+    if (fd >= 0)
+        (void)close(fd);
+    free(mount);
+    return stack;
 }
 
 void block_stack_fini(struct block_stack *s)

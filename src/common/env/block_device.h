@@ -20,4 +20,6 @@ struct block_stack {
 
 /* Reads only @sysfs, which is normally /sys, because a sandbox may hide /dev. End with block_stack_fini(). */
 void block_stack_of_mount(const char *sysfs, const struct mountinfo *mount, struct block_stack *out);
+/* The same for the filesystem of @dir. The stack is empty if that cannot be opened. */
+struct block_stack block_stack_of_dir(const char *dir);
 void block_stack_fini(struct block_stack *s);

@@ -2,7 +2,6 @@
 /* Implements disk_monitor.h. The job owns everything but `published`, which only the loop uses. */
 #include "common/status/disk_monitor.h"
 
-#include <fcntl.h>
 #include <libgen.h>
 #include <stdio.h>
 #include <sys/mman.h>
@@ -103,20 +102,6 @@ static struct watched_disk *find(struct watched_disk *disks, size_t n, const cha
     return NULL;
 }
 
-static struct block_stack stack_of_dir(const char *dir)
-{
-    struct mountinfo *mount = tc_calloc(1, sizeof *mount);
-    int fd = open(dir, O_PATH | O_CLOEXEC);
-    struct block_stack stack = {0};
-
-    if (fd >= 0 && mountinfo_of_fd(fd, mount))
-        block_stack_of_mount("/sys", mount, &stack);
-    if (fd >= 0)
-        (void)close(fd);
-    free(mount);
-    return stack;
-}
-
 enum disk_kind disk_kind_of_stack(const char *sysfs, const struct block_stack *stack)
 {
     size_t rotating = 0, solid = 0;
@@ -140,7 +125,7 @@ enum disk_kind disk_kind_of_stack(const char *sysfs, const struct block_stack *s
 enum disk_kind disk_kind_detect(const char *dir)
 {
     char *copy = tc_strdup(dir);
-    struct block_stack stack = stack_of_dir(access(dir, F_OK) == 0 ? dir : dirname(copy));
+    struct block_stack stack = block_stack_of_dir(access(dir, F_OK) == 0 ? dir : dirname(copy));
     const enum disk_kind kind = disk_kind_of_stack("/sys", &stack);
 
     block_stack_fini(&stack);
@@ -151,7 +136,7 @@ enum disk_kind disk_kind_detect(const char *dir)
 /* Names the device of @dir, and appends its disks to those of @m, with what @old knows about them. */
 static void discover_dir(struct disk_monitor *m, const char *dir, bool fast, struct watched_disk *old, size_t n_old)
 {
-    struct block_stack stack = stack_of_dir(dir);
+    struct block_stack stack = block_stack_of_dir(dir);
 
     device_text_take(fast ? m->found.fast_device : m->found.device, DEVICE_PATH_SIZE, wire_str_of(stack.device ? stack.device : ""));
     for (size_t i = 0; i < stack.n_disks; i++) {
