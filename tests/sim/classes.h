@@ -14,8 +14,6 @@ int cluster_class(struct cluster *c, const struct class_req *req);
 void cluster_say_kind(struct store *s, enum disk_kind kind);
 /* Asks every storage node to begin a scrub. */
 void cluster_say_scrub(struct cluster *c);
-/* Asks every storage node for a full comparison of its replicas. */
-void cluster_say_compare(struct cluster *c);
 
 static inline struct class_req class_command(enum class_op op, const char *name, struct layout_shape shape)
 {

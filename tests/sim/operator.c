@@ -153,24 +153,14 @@ static void say_to_store(struct store *s, uint16_t type, const void *body)
     (void)env_send(port, 0, wire_encode_frame(&h, schema_of(type, WIRE_REQUEST), body), NULL);
 }
 
-static void say_to_scrubbers(struct cluster *c, enum scrub_action action)
+void cluster_say_scrub(struct cluster *c)
 {
     for (struct store *s = c->stores; s < c->stores + c->opt.n_store; s++) {
-        const struct scrub_req req = {.action = action, .store = cluster_store_of(c, s->id)};
+        const struct scrub_req req = {.action = SCRUB_START, .store = cluster_store_of(c, s->id)};
 
         if (req.store)
             say_to_store(s, MSG_SCRUB, &req);
     }
-}
-
-void cluster_say_scrub(struct cluster *c)
-{
-    say_to_scrubbers(c, SCRUB_START);
-}
-
-void cluster_say_compare(struct cluster *c)
-{
-    say_to_scrubbers(c, SCRUB_COMPARE);
 }
 
 void cluster_say_kind(struct store *s, enum disk_kind kind)

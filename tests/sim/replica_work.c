@@ -14,7 +14,7 @@
 #include "sim/protection.h"
 #include "sim/workload.h"
 
-enum { FILES = 6, IDLE_FILES = 3, SMALL_BLOCKS = 4, LARGE_BLOCKS = 24, RESCRUB_S = 20 };
+enum { FILES = 6, IDLE_FILES = 3, SMALL_BLOCKS = 4, LARGE_BLOCKS = 24, RESCRUB_S = 20, REPLICATED_S = 180 };
 enum change { TRUNCATE, PUNCH, WRITE, CHANGES = 6 }; /* All others are writes too. */
 
 /* Each run is a process of its own. */
@@ -248,19 +248,17 @@ static void read_back(struct actor *a)
     }
 }
 
-/* A node may find a corrupt or missed block only in a scrub or a full comparison (PROTOCOL 6.6), so the operator asks for those. */
+/* A node may find a corrupt block only in a scrub, so the operator asks for those. It must find a missed one by itself (PROTOCOL 6.6). */
 void replica_work_verify(struct cluster *c)
 {
-    const uint64_t until = sim_now(c->s) + c->opt.settle_ns;
+    const uint64_t until = sim_now(c->s) + REPLICATED_S * NS_PER_S;
     const struct oracle_version *v;
 
     if (!work.o)
         return;
     for (unsigned s = 0; !c->failed && (v = oracle_underreplicated(work.o)); s++) {
-        if (s % RESCRUB_S == 0) {
+        if (s % RESCRUB_S == 0)
             cluster_say_scrub(c);
-            cluster_say_compare(c);
-        }
         if (sim_now(c->s) >= until)
             oracle_fail(work.o, VERDICT_NOT_REPLICATED, "%s", oracle_describe(work.o, v));
         cluster_run_until(c, sim_now(c->s) + NS_PER_S);

@@ -144,7 +144,7 @@ START_TEST(old_difference_waits_for_a_full_comparison)
     world_run(w, QUICK_MS);
     ck_assert_uint_eq(sent[MSG_RECENT_CHUNKS] + sent[MSG_MANIFEST], 0);
     expect_files(3, 99, 1, 1, 0);
-    world_run(w, FULL_MS);
+    world_run(w, 2 * (uint64_t)QUICK_MS);
     expect_files(3, 99, 1, 1, 1);
 }
 END_TEST
@@ -208,6 +208,20 @@ START_TEST(garbage_is_not_copied_back)
     }
     for (int node = 1; node <= 3; node++)
         expect_files(node, 120, 1, 1, 0);
+}
+END_TEST
+
+START_TEST(missed_write_after_a_trim_is_repaired_early)
+{
+    for (int node = 1; node <= 3; node++) {
+        struct chunk_trim_op op = {.ino = 120, .epoch = 2, .to = 1, .pg_count = PGS, .done = on_trimmed};
+
+        ck_assert_int_eq(chunk_store_trim(storage_server_chunks(w->server[node]), &op), 0);
+        world_run(w, 100);
+    }
+    write_files(FIRST_TWO, 120, 1, 1, 2);
+    world_run(w, 4 * (uint64_t)QUICK_MS);
+    expect_files(3, 120, 1, 1, 2);
 }
 END_TEST
 
@@ -333,6 +347,7 @@ int main(void)
 {
     const TTest *cases[] = {equal_replicas_list_nothing, missed_write_is_repaired_soon, short_absence_lists_nothing, long_absence_is_listed,
                             old_difference_waits_for_a_full_comparison, retained_version_is_a_difference, garbage_is_not_copied_back,
+                            missed_write_after_a_trim_is_repaired_early,
                             corrupt_block_is_a_difference, peer_of_an_earlier_release_is_listed, rollback_discards_the_digests_once,
                             recount_follows_writes, small_chunks_are_rebuilt_in_batches, batches_leave_irregular_chunks};
     Suite *suite = suite_create("storage-digests");

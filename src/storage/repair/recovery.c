@@ -15,7 +15,7 @@
  * answer.
  *
  * A full comparison retries until it succeeds, and lists a group if it must. The quick comparisons in between do neither, so they cost
- * no more than the recent changes that they find, and leave everything else to the next full one.
+ * no more than the recent changes that they find, and leave everything else to a full one, which then comes early for that group.
  */
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
@@ -31,6 +31,7 @@
 #define STALLS_MAX 5 /* While a corrupt block waits for another replica, the delay doubles this often. */
 #define FULL_EVERY_NS (600 * NS_PER_S)
 #define QUICK_EVERY_NS (30 * NS_PER_S)
+#define UNSETTLED_NS (75 * NS_PER_S) /* The other replicas get this long to finish the trims that make a group differ. */
 #define ROUTINE_ATTEMPTS 10 /* a periodic comparison that fails this often is reported as a backlog */
 #define LOOK_NS (250 * NS_PER_MS)
 #define PROBE_NS (10 * NS_PER_MS) /* groups without a quorum take turns: retrying thousands twice a second would keep a CPU busy */
@@ -90,6 +91,12 @@ static void retry_without_quorum(struct recovery *r)
     r->probe_at = 0;
 }
 
+void recovery_note_unsettled(struct recovery *r, uint64_t pg)
+{
+    if (!r->pgs[pg].unsettled_at)
+        r->pgs[pg].unsettled_at = env_now(r->s->env);
+}
+
 void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum group_work kind, int status)
 {
     struct storage_server *s = r->s;
@@ -108,6 +115,8 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum g
     p->no_quorum = current && status == -TC_E_NO_QUORUM && !p->quick;
     if (p->quick) {
         p->postponed = status < 0;
+        if (p->postponed)
+            recovery_note_unsettled(r, pg);
         want(r, pg, WORK_NONE);
     } else if (status == 0 && current) {
         if (kind == WORK_BACKFILL)
@@ -264,13 +273,16 @@ static void compare_all(struct recovery *r, enum comparison how)
     count_table_pass(r->n_pgs, 0);
     for (uint32_t i = 0; i < r->n_pgs && TC_RULE(COMPARE); i++) {
         struct pg_state *p = &r->pgs[i];
+        const bool overdue = p->unsettled_at && p->want == WORK_NONE && env_now(s->env) >= p->unsettled_at + UNSETTLED_NS;
 
-        if (how != QUICK)
+        if (how != QUICK || overdue) {
             p->quick = p->postponed = false;
+            p->unsettled_at = 0;
+        }
         if (map_is_c1(&s->map->pgs[i], s->id.store) && p->want == WORK_NONE && !p->postponed) {
             want(r, i, WORK_DIGEST);
             p->routine = ROUTINE_ATTEMPTS;
-            p->quick = how == QUICK;
+            p->quick = how == QUICK && !overdue;
         }
         if (how == AFTER_ABSENCE) {
             p->routine = 0;

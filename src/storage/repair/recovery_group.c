@@ -626,7 +626,12 @@ static bool heal_more(struct pg_work *w)
         bool purge = w->kind == WORK_DROP || w->kind == WORK_SHED;
 
         w->next_due = d->hh.next;
-        if ((d->dead && !d->local) || left_to_full_comparison(d)) { /* The former is never copied (PROTOCOL 5.4). */
+        if (d->dead && !d->local) { /* It is never copied (PROTOCOL 5.4). */
+            due_settled(w);
+            continue;
+        }
+        if (left_to_full_comparison(d)) {
+            recovery_note_unsettled(r, w->pg);
             due_settled(w);
             continue;
         }

@@ -43,6 +43,7 @@ struct former_replica {
 struct pg_state {
     uint64_t ready; /* the epoch at which this new replica was complete */
     uint64_t retry_at;
+    uint64_t unsettled_at; /* when a quick comparison first left a difference to the next full one, or 0 */
     uint8_t want;    /* enum group_work */
     uint8_t routine; /* attempts left as a periodic comparison; 0 if there is a reason for the work */
     uint8_t stalls;  /* attempts in a row that have failed only for corrupt blocks */
@@ -125,6 +126,8 @@ bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum group_wor
 void recovery_run(struct recovery *r); /* starts whatever can start now */
 /* The group's work has ended and has been freed. */
 void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum group_work kind, int status);
+/* A quick comparison has left a difference in @pg, which may be a write that this node has missed. */
+void recovery_note_unsettled(struct recovery *r, uint64_t pg);
 
 /* recovery_former.c */
 struct removal { /* deletes one chunk of a former replica, unless it must be kept */
