@@ -521,6 +521,25 @@ START_TEST(only_large_files_that_change_their_class_are_noticed)
 }
 END_TEST
 
+/* A deleted file has the class that it had until it is reaped, and then that of the directory in which a snapshot sees it. */
+START_TEST(a_retained_file_that_changes_its_class_is_noticed)
+{
+    const uint64_t changed = store(dirs[WEAK], "file", SIZE), unchanged = store(dirs[NARROW], "file", SIZE);
+
+    snapshot(false);
+    OK(w_unlink(&w, dirs[WEAK], "file", false));
+    assign(WIDE, dirs[WEAK]);
+    (void)settle();
+    DUE(changed, WEAK);
+    (void)noticed(0);
+    purge(dirs[NARROW], "file", unchanged);
+    ck_assert_uint_eq(noticed(0), 0);
+    OK(w_reap(&w, changed));
+    DUE(changed, WIDE);
+    ck_assert_uint_eq(noticed(changed), 1);
+}
+END_TEST
+
 START_TEST(a_node_that_has_missed_notices_walks)
 {
     struct class_notices_res res;
@@ -777,7 +796,8 @@ int main(void)
                                   an_upgrade_counts_older_clones_and_links, stripes_get_the_safest_code_among_the_users,
                                   a_snapshot_keeps_the_claim_of_a_truncated_clone, the_trash_keeps_the_claim_of_a_truncated_clone,
                                   a_restore_without_snapshots_ends_their_claims, a_clone_into_the_default_class_is_counted_or_refused,
-                                  a_name_in_the_default_class_hides_no_code_of_a_clone, restarts_change_no_row};
+                                  a_name_in_the_default_class_hides_no_code_of_a_clone, a_retained_file_that_changes_its_class_is_noticed,
+                                  restarts_change_no_row};
     Suite *suite = suite_create("fsm-class-sharing");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

@@ -239,7 +239,9 @@ static bool is_relevant(const struct inode *in)
 static void follow_inode(struct reclassify *r, const struct inode *in)
 {
     if (in->gone) {
-        if (has_claiming_clones(r->f, in->ino))
+        const uint64_t retained = class_of_retained(r->f, in->ino);
+
+        if (has_claiming_clones(r->f, in->ino) || (retained && retained != class_of_home(r->f, in)))
             notice_add(r, in->ino);
     } else if (!in->home && in->version) { /* The row that names its directory may not be readable in this entry. */
         task_add(r, in->ino, false);
