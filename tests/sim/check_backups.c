@@ -60,6 +60,8 @@ static uint64_t log_replay(struct store *store, struct vfs *vfs, struct kv *kv)
     ASSERT(fsm_open(kv, &fsm) == 0);
     if (store->c->opt.snapshots)
         fsm_test_snapshots(fsm);
+    if (store->c->opt.tiny_stripes)
+        fsm_test_tiny_stripes(fsm);
     for (uint32_t i = 0; r == 0 && i < segments.n; i++) {
         struct buf *b = NULL;
 

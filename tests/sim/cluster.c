@@ -179,6 +179,7 @@ void member_boot(struct member *m)
     char why[512] = "";
     int r;
 
+    cfg.tiny_stripes = c->opt.tiny_stripes;
     cfg.store_beat_ms = c->opt.detection.heartbeat_ms;
     cfg.store_suspect_ms = c->opt.detection.suspect_ms;
     cfg.store_down_ms = c->opt.detection.down_ms;

@@ -231,9 +231,9 @@ static void follow_change(struct reclassify *r, const struct class_change *c)
     }
 }
 
-static bool is_relevant(const struct inode *in)
+static bool is_relevant(const struct fsm *f, const struct inode *in)
 {
-    return S_ISREG(in->mode) && (in->gone ? in->bound > UNSTRIPED_MAX : in->base.state != 0);
+    return S_ISREG(in->mode) && (in->gone ? in->bound > unstriped_max(f) : in->base.state != 0);
 }
 
 static void follow_inode(struct reclassify *r, const struct inode *in)
@@ -256,7 +256,7 @@ void reclassify_finish(struct fsm *f)
     const struct inode *in = claims_enabled(f) ? f->dirty : NULL;
     struct reclassify r;
 
-    while (in && !is_relevant(in))
+    while (in && !is_relevant(f, in))
         in = in->next_dirty;
     if (!in && !changes)
         return;
@@ -264,7 +264,7 @@ void reclassify_finish(struct fsm *f)
     for (uint32_t i = 0; changes && i < changes->n; i++)
         follow_change(&r, &changes->items[i]);
     for (; in; in = in->next_dirty) {
-        if (is_relevant(in))
+        if (is_relevant(f, in))
             follow_inode(&r, in);
     }
     end(&r);

@@ -39,10 +39,15 @@ static inline bool claims_enabled(const struct fsm *f)
     return f->classes && fsm_level(f) >= LEVEL_POSIX;
 }
 
+static inline uint64_t unstriped_max(const struct fsm *f)
+{
+    return f->tiny_stripes ? 0 : UNSTRIPED_MAX;
+}
+
 /* Whether @in may have blocks of its own that are worth a stripe. */
 static inline bool may_be_striped(const struct fsm *f, const struct inode *in)
 {
-    return S_ISREG(in->mode) && inode_reach(in) > UNSTRIPED_MAX && !clone_unmodified(f, in);
+    return S_ISREG(in->mode) && inode_reach(in) > unstriped_max(f) && !clone_unmodified(f, in);
 }
 
 /* ---- fsm_class_dirs.c ---- */

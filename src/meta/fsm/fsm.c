@@ -139,6 +139,11 @@ void fsm_test_snapshots(struct fsm *f)
     f->test_snapshots = true;
 }
 
+void fsm_test_tiny_stripes(struct fsm *f)
+{
+    f->tiny_stripes = true;
+}
+
 /* ---- results --------------------------------------------------------------------------------- */
 
 void fsm_result_fini(struct fsm_result *r)

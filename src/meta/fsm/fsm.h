@@ -435,3 +435,5 @@ uint64_t fsm_state_hash(struct fsm *f);
 void fsm_test_cookie_mask(struct fsm *f, uint64_t mask);
 /* Tests: there may be snapshots before their level is in use. To be called at every opening. */
 void fsm_test_snapshots(struct fsm *f);
+/* For tests in which the storage nodes stripe files of any size. Call this at every opening. */
+void fsm_test_tiny_stripes(struct fsm *f);

@@ -326,7 +326,7 @@ struct fsm {
     uint32_t snapshots; /* that there are: only then anything of the past is kept */
     struct past *past;  /* snapshot_int.h; NULL: none was ever made */
     struct busy *busy;  /* fsm_snapshot_blockers.c; NULL: not asked for yet */
-    bool test_snapshots;
+    bool test_snapshots, tiny_stripes;
 
     struct inode *cache;
     uint64_t cache_max; /* inodes */

@@ -57,6 +57,7 @@ struct meta_server_config {
     uint32_t raft_rules_off; /* tests: a set bit turns one rule of the Raft core off (enum raft_rule) */
     uint32_t level;          /* be a program of that level (enum cluster_level); 0: LEVEL_NOW */
     bool snapshots;          /* tests: there may be, before their level is in use */
+    bool tiny_stripes;       /* Tests only: as in struct storage_config. */
     /* The member can promise nothing more (a disk failed) and is to be closed. May be NULL. */
     void (*failed)(void *arg, int err, const char *what);
     void *arg;

@@ -114,6 +114,8 @@ int server_store_open(struct meta_server *s, const char *path)
     r = fsm_open(s->kv, &s->fsm);
     if (r == 0 && s->cfg.snapshots)
         fsm_test_snapshots(s->fsm);
+    if (r == 0 && s->cfg.tiny_stripes)
+        fsm_test_tiny_stripes(s->fsm);
     if (r < 0) {
         s->fsm = NULL;
     } else {
