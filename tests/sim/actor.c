@@ -422,6 +422,7 @@ static int list_trash(struct actor *a, const struct trash_list_req *req)
 static int change_trash(struct actor *a, const struct trash_req *req)
 {
     CALL(a, "trash", tc_trash(a->cl->tc, req, on_trash, a));
+    about(a, CALL_DELETES, 0, 0);
     return call_wait(a);
 }
 

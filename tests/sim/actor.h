@@ -28,7 +28,7 @@ struct call_subject {
         CALL_WRITES,  /* the data of inos[0] */
         CALL_ALTERS,  /* the attributes of inos[0] */
         CALL_CREATES, /* an inode in the directory inos[0] */
-        CALL_DELETES, /* a name in the directory inos[0] */
+        CALL_DELETES, /* a name in the directory inos[0]; without that, the call changes the trash */
         CALL_NAMES,   /* any other change of these directories */
         CALL_SYNCS,   /* the file inos[0], or everything if that is 0 */
         CALL_SYNCS_DIR,

@@ -369,6 +369,8 @@ static bool is_excused(const struct actor *a)
         return false;
     if ((o->causes & ~(unsigned)OUTAGE_REVOKED) || s->since <= o->severe_ended) /* Its requests and locks have ended with the session. */
         return true;
+    if (s->kind == CALL_DELETES && !s->inos[0])
+        return follows_loss(a);
     if (syncs && !s->inos[0] && syncfs_may_report(a))
         return true;
     if (syncs && is_unreported(a, losses->operation, &losses->synced) && (o->causes || a->since <= o->synced)) /* PROTOCOL 11.14 */
