@@ -9,6 +9,7 @@
 
 #include "common/base/block_checksum.h"
 #include "meta/fsm/fsm.h"
+#include "meta/fsm/fsm_salvage.h"
 #include "storage/chunks/chunk_impl.h"
 #include "storage/repair/ino_check.h"
 
@@ -126,12 +127,19 @@ static const struct census_file *read_truncations(struct census *k, struct fsm *
     return f;
 }
 
-/* The queue of trims says only which files to look at. */
+/* The queue of trims says only which files to look at. After a restore, their trims are withheld, so all files are read. */
 void census_follow_state(struct census *k, struct fsm *state)
 {
     struct gc_item item;
     uint64_t first, last;
 
+    if (k->c->opt.restores && k->applied != fsm_applied(state)) {
+        const struct salvage_row salvage = fsm_salvage(state);
+
+        for (const struct census_chunk *chunk = k->chunks; chunk && salvage_holds_data(&salvage); chunk = chunk->hh.next)
+            (void)read_truncations(k, state, chunk->id.ino);
+        k->applied = fsm_applied(state);
+    }
     fsm_gc_range(state, &first, &last);
     for (k->trim = MIN(k->trim, last); fsm_gc(state, k->trim, &item, 1); k->trim = item.id)
         (void)read_truncations(k, state, item.ino);

@@ -56,6 +56,7 @@ struct census {
     } nodes[STORES_MAX];
     struct census_file *files; /* with their truncations */
     uint64_t trim;             /* the last one that it has seen in the metadata */
+    uint64_t applied;          /* the log entry at which it last looked for withheld trims */
     census_discard_fn *on_discard;
     void *arg;
     census_scan_fn *on_scan; /* for another oracle, or NULL */
