@@ -28,6 +28,7 @@ enum fragment_flags {
     FRAGMENT_COPY = 2,     /* PUT repairs or moves a fragment of an existing stripe. */
     FRAGMENT_CONFIRM = 4,  /* GET returns no payload. */
     FRAGMENT_PARTIAL = 8,  /* A GET of a range succeeds if any of its blocks is intact. Older nodes ignore the flag. */
+    FRAGMENT_TRAILER = 16, /* A GET of a whole fragment also checks the file's trailer. Older nodes ignore the flag. */
 };
 
 #define FRAGMENT_REQ(F, S, L) \
@@ -52,7 +53,7 @@ WIRE_DECLARE(fragment_req, FRAGMENT_REQ)
     F(boolean, salvaged, 4, false) /* The stripe is beyond repair, and what could be read of it is in others (PROTOCOL 23.8). */
 WIRE_DECLARE(fragment_item, FRAGMENT_ITEM)
 
-/* The last two fields are for a GET of a range that has corrupt blocks, and the others for LIST. */
+/* The first five fields are for LIST, and the next two for a GET of a range that has corrupt blocks. */
 #define FRAGMENT_RES(F, S, L) \
     L(fragment_item, items, 1, false) /* in key order; a page has all of the node's rows of each of its stripes */ \
     F(boolean, more, 2, false)        /* Further rows may follow the last item. */ \
@@ -60,7 +61,8 @@ WIRE_DECLARE(fragment_item, FRAGMENT_ITEM)
     F(boolean, has_writers, 4, false) /* Clients are sending the node small writes. */ \
     F(u32, space, 5, false)           /* enum holder_space */ \
     F(bin, intact, 6, false)          /* 32 bytes, with a bit for each block of the range; the payload has zeros for the others */ \
-    F(u64, sum, 7, false)             /* of that payload, which no hash in the header covers */
+    F(u64, sum, 7, false)             /* of that payload, which no hash in the header covers */ \
+    F(boolean, bad_trailer, 8, false) /* for FRAGMENT_TRAILER; the node has tried to write the file again */
 WIRE_DECLARE(fragment_res, FRAGMENT_RES)
 
 enum holder_space {

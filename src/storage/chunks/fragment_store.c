@@ -742,25 +742,25 @@ static int trailer_run(struct fragment_op *op)
     return r;
 }
 
-void fragment_check_trailer(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct buf *data)
+int fragment_check_trailer(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct buf *data)
 {
     struct fragment_op *op = op_new(f, cs);
-    int r = 0;
+    int r = op_take_turn(op, key);
 
-    if (op_take_turn(op, key) == 0 && op->old.state == FRAGMENT_INTACT && take_header(op, op->old.header)) {
-        fragment_file_path(cs, key, op->old.file, op->path);
-        r = op_job(op, &cs->disk, trailer_run);
-    }
+    if (r < 0 || op->old.state != FRAGMENT_INTACT || !take_header(op, op->old.header))
+        return op_end(op, r);
+    fragment_file_path(cs, key, op->old.file, op->path);
+    r = op_job(op, &cs->disk, trailer_run);
     if (r == -TC_E_IO)
         cs_unreadable(cs, 1);
     if (r == -TC_E_IO || r == -TC_E_CHUNK_CORRUPT) {
         LOG_ERR("storage", "the trailer of a fragment file is corrupt; writing the file again", "file=%s", op->path);
         op->data = buf_unref(op->data);
         cs->corrupt++;
-        r = store_fragment(op, data, (struct fragment_guard){0});
-        cs->repaired += r == 0;
+        cs->repaired += store_fragment(op, data, (struct fragment_guard){0}) == 0;
+        r = 1;
     }
-    (void)op_end(op, r);
+    return op_end(op, r);
 }
 
 /* ---- listing ---- */

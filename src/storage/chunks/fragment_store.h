@@ -46,8 +46,11 @@ TC_MUST_CHECK int fragment_read_range(struct fiber *f, struct chunk_store *cs, c
 /* The same, but this fails with CHUNK_CORRUPT only if none of the blocks is intact. The others are zeros. */
 TC_MUST_CHECK int fragment_read_blocks(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, uint32_t first,
                                        uint32_t count, struct buf **ret_data, struct block_mask *ret_intact);
-/* Writes the file again if its copy of the header is corrupt. @data is what fragment_read() has just returned. */
-void fragment_check_trailer(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct buf *data);
+/*
+ * Returns 1 if the file's copy of the header was corrupt, after trying to write the file again, and otherwise 0 or an error that proves
+ * nothing. @data is what fragment_read() has just returned.
+ */
+int fragment_check_trailer(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct buf *data);
 /* Deletes the row, if there is one, and then the file. This also works on a full disk. */
 TC_MUST_CHECK int fragment_drop(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct fragment_guard guard);
 

@@ -369,7 +369,7 @@ static void scrub_fragment(struct fiber *f, struct scrub *c, const struct fragme
     if (fragment_read(f, c->s->cs, key, &data) == -TC_E_CHUNK_CORRUPT)
         fragment_repair_note(c->s, key->group);
     if (data)
-        fragment_check_trailer(f, c->s->cs, key, data);
+        (void)fragment_check_trailer(f, c->s->cs, key, data);
     charge(c, data ? data->len : 0);
     c->walk.chunks += !fiber_cancelled(f);
     fiber_release(f, mark);

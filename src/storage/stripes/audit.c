@@ -42,6 +42,7 @@ struct inquiry {
     struct finding *best[BLOCKS_PER_CHUNK];
     uint8_t health[BLOCKS_PER_CHUNK];
     uint64_t seen;   /* the sum of the IDs of the listed stripes */
+    bool trailers;   /* A command has asked, so the holders check the trailers of the files that they read. */
     bool unseen;     /* A holder is silent, and may have a stripe that no other lists. */
     bool unreadable; /* Some stub cannot be read. */
 };
@@ -61,23 +62,33 @@ static bool is_silent(const struct holder_group *g, const struct holder *h)
     return h->gap || (h->status < 0 && map_store_there(g->s->map, h->store));
 }
 
-static void take_confirmation(void *stripe, uint32_t member, const struct holder_call *c)
+struct confirmation {
+    struct listed_stripe *st;
+    unsigned bad_trailers; /* a bit for each position */
+};
+
+static void take_confirmation(void *confirmation, uint32_t member, const struct holder_call *c)
 {
-    struct listed_stripe *st = stripe;
+    struct confirmation *x = confirmation;
+    struct listed_stripe *st = x->st;
     const unsigned bit = 1U << c->key.position;
 
+    x->bad_trailers |= c->status == 0 && c->res.bad_trailer ? bit : 0;
     st->intact[member] = (uint8_t)((st->intact[member] & ~bit) | (c->status == 0 ? bit : 0));
     if (c->status < 0 && c->status != -TC_E_CHUNK_CORRUPT && c->status != -TC_E_NOENT)
         st->group->of[member].status = c->status;
 }
 
-/* Replaces what the rows say by what the disks have. */
-static void read_fragments(struct listed_stripe *st)
+/* Replaces what the rows say by what the disks have. Returns the positions whose files had a corrupt trailer. */
+static unsigned read_fragments(struct listed_stripe *st, bool trailers)
 {
+    const struct holder_call get = {.flags = FRAGMENT_CONFIRM | (trailers ? FRAGMENT_TRAILER : 0)};
     const size_t mark = fiber_mark(st->group->f);
+    struct confirmation x = {.st = st};
 
-    holders_get_each(st, st->rows, (struct holder_call){.flags = FRAGMENT_CONFIRM}, take_confirmation, st);
+    holders_get_each(st, st->rows, get, take_confirmation, &x);
     fiber_release(st->group->f, mark);
+    return x.bad_trailers;
 }
 
 static struct audited_fragment fragment_at(const struct listed_stripe *st, uint32_t position)
@@ -169,6 +180,21 @@ static struct finding *describe(const struct listed_stripe *st, uint64_t id)
     return x;
 }
 
+/* A fragment with a corrupt trailer is reported as corrupt, but its data still counts for decoding. */
+static struct finding *examine(const struct inquiry *q, struct listed_stripe *st, uint64_t id)
+{
+    const unsigned bad_trailers = q->req.verify && !is_among(q->req.verified, id) ? read_fragments(st, q->trailers) : 0;
+    struct finding *x = describe(st, id);
+
+    for (uint32_t i = 0; i < x->stripe.fragments.n; i++) {
+        if (!(bad_trailers >> st->header.positions[i] & 1))
+            continue;
+        x->fragments[i].health = FRAGMENT_IS_CORRUPT;
+        x->stripe.health = MIN(x->stripe.health, (uint32_t)STRIPE_IS_DEGRADED);
+    }
+    return x;
+}
+
 static void match_stripe(struct inquiry *q, struct listed_stripe *st, struct block_version *versions)
 {
     const uint64_t id = st->key.stripe.hash + st->key.stripe.number + st->group->id;
@@ -185,9 +211,7 @@ static void match_stripe(struct inquiry *q, struct listed_stripe *st, struct blo
         if (v->block / BLOCKS_PER_CHUNK != q->req.index % SPAN_CHUNKS || !q->blocks[b].stub || q->blocks[b].vepoch != v->vepoch ||
             q->blocks[b].vseq != v->vseq)
             continue;
-        if (!x && q->req.verify && !is_among(q->req.verified, id))
-            read_fragments(st);
-        x = x ? x : describe(st, id);
+        x = x ? x : examine(q, st, id);
         health = x->stripe.health;
         while (x->by_rows && frame.first + frame.count <= v - versions && stripe_frame_next(&st->header, &frame))
             ;
@@ -289,6 +313,7 @@ static int chunk_stripes(struct fiber *f, struct storage_server *s, struct chunk
 
         q->blocks[b] = (struct chunk_block){.vepoch = v[0], .vseq = v[1], .stub = v[0] != 0};
     }
+    q->trailers = true;
     r = inquire(q);
     res->health = (struct wire_bin){q->health, BLOCKS_PER_CHUNK};
     res->stripes.items = fiber_alloc(f, BLOCKS_PER_CHUNK * sizeof(*res->stripes.items), NULL);

@@ -194,6 +194,18 @@ static int put(struct fiber *f, struct asked *a, const struct fragment_key *key,
     return r;
 }
 
+static int get(struct fiber *f, const struct asked *a, const struct fragment_key *key, struct buf **ret_data, struct fragment_res *res)
+{
+    int r = fragment_read(f, a->s->cs, key, ret_data);
+
+    if (r == -TC_E_CHUNK_CORRUPT)
+        fragment_repair_note(a->s, key->group);
+    if (r == 0 && (a->req->flags & FRAGMENT_TRAILER))
+        r = fragment_check_trailer(f, a->s->cs, key, *ret_data);
+    res->bad_trailer = r > 0;
+    return MIN(r, 0);
+}
+
 int holder_read_range(struct fiber *f, struct storage_server *s, const struct fragment_req *req, struct buf **ret_data,
                       struct fragment_res *res)
 {
@@ -246,9 +258,7 @@ int holder_serve(struct fiber *f, struct storage_server *s, uint16_t type, const
     } else if (type == MSG_FRAGMENT_DROP) {
         r = fragment_drop(f, s->cs, &key, (struct fragment_guard){may_drop, &a});
     } else {
-        r = fragment_read(f, s->cs, &key, data);
-        if (r == -TC_E_CHUNK_CORRUPT)
-            fragment_repair_note(s, key.group);
+        r = get(f, &a, &key, data, res);
     }
     return check_epoch(&a) < 0 ? -TC_E_STALE_EPOCH : r;
 }

@@ -218,6 +218,25 @@ def coded(c, path):
     return [f.path for f in fragment_files(disks(c)) if f.key.inode == ino]
 
 
+def trailers(c, file):
+    """The data stays readable even if all trailers are corrupt."""
+    def paths():
+        return [f.path for f in fragment_files(disks(c)) if f.key.inode == file.stat().st_ino]
+
+    intact = {Path(path).read_bytes() for path in paths()}
+    for command in COMMANDS:
+        for path in paths():
+            flip(path, os.path.getsize(path) // (4 * KIB) - 1)
+        if command == 'scrub':
+            doc = ask(c, 0, command, file)
+            assert (doc['found'], doc['repaired'], doc['undecodable_bytes']) == (3, 3, 0), doc
+        else:
+            doc = ask(c, 1, command, file)
+            assert (doc['storage']['bad_fragments'], doc['storage']['unreadable_bytes'], doc['lost']) == (3, 0, 0), doc
+        assert {Path(path).read_bytes() for path in paths()} == intact
+    ask(c, 0, 'verify', file)
+
+
 @suite.case
 def fragments(c, mount, has_history):
     top = mount / 'archive'
@@ -233,6 +252,8 @@ def fragments(c, mount, has_history):
     assert (doc['fragments_read'], doc['found'], doc['repaired']) == (6, 2, 2), doc
     assert any(Path(f.path).read_bytes() == intact for f in fragment_files(disks(c)))
     assert ask(c, 0, 'scrub', top)['found'] == 0
+    if has_history:
+        trailers(c, top / 'live')
 
     for path in coded(c, top / 'lost'):
         flip(path)
