@@ -203,6 +203,7 @@ static void file_done(struct env_job *j)
     if (fr->opened)
         fr->fh = chunk_file_adopt(cs, fr->chunk, fr->file, fr->opened);
     if (fr->status == -TC_E_NOENT && fr->chunk->file == fr->file) { /* a lost file: none of it is known */
+        chunk_file_forget(cs, fr->chunk);
         for (uint32_t i = 0; i < fr->n; i++)
             memset(fr->extents[i].to, 0, (size_t)fr->extents[i].count * BLOCK_SIZE);
         fr->bad = true;
@@ -409,7 +410,7 @@ static bool start_part(struct chunk_read_op *op, struct chunk_read *rd, const st
     }
     fr->op = op;
     fr->item = rd;
-    fr->fh = chunk_file_ref(c);
+    fr->fh = op->from_disk ? NULL : chunk_file_ref(c); /* An open handle would hide that the file has been deleted. */
     fr->direct = !op->from_disk && reads_past_cache(cs, &rd->key, fr);
     fr->expect = !op->from_disk && blocks_in_file(fr) < BULK_BLOCKS && direct_io_take_written(&cs->direct, &rd->key);
     fr->job.run = file_run;

@@ -327,6 +327,19 @@ def obstacles(c, mount):
 
 
 @suite.case
+def deleted_chunk_file(c, mount):
+    """The node still has the file open, and could read it until its next restart."""
+    file = mount / 'unlinked/file'
+    ino = put(file)
+    wait_until('all replicas', lambda: c.tercet('verify', str(file)))
+    os.unlink(chunk_file(c, ino))
+    doc = ask(c, 0, 'scrub', file)
+    assert (doc['found'], doc['repaired']) == (64, 64), doc
+    assert Path(chunk_file(c, ino)).read_bytes() == file.read_bytes()
+    print('ok: a chunk file that was deleted')
+
+
+@suite.case
 def failing_node(c, mount):
     top = mount / 'failing'
     path = chunk_file(c, put(top / 'file'))
@@ -365,7 +378,7 @@ def main():
             old_leader(c, top)
             fragments(c, top, False)
             return
-        for case in history, shared, versions, share, names:
+        for case in history, shared, versions, share, names, deleted_chunk_file:
             case(c, top)
         if root:
             obstacles(c, top)
