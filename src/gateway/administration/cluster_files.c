@@ -11,6 +11,7 @@
 
 #include "admin/replica_walk.h"
 #include "common/base/json_any.h"
+#include "common/config/failure.h"
 #include "gateway/administration/cluster.h"
 #include "gateway/files/handlers.h"
 #include "gateway/home.h"
@@ -65,6 +66,22 @@ static int explain(struct job *job, const struct data_file *file, const char *na
     return status;
 }
 
+/*
+ * Adds the keys with which `tercet verify` names what it has left out (PROTOCOL 13.24). A path's history can have other users' files, and
+ * the leader lists it without regard to permissions, so the gateway does not check it.
+ */
+static json_t *add_left_out(json_t *doc, const struct data_file *file, const char *name)
+{
+    json_t *list = json_array();
+
+    if (!ino_is_view(file->ino))
+        json_array_append_new(list, json_pack("{s:o, s:s, s:s}", "path", json_name(name), "code", failure_name(FAIL_REFUSED), "reason",
+                                              "its snapshots, trash and versions, which only tercet verify on a mount checks"));
+    json_object_set_new(doc, "left_out_count", json_integer((json_int_t)json_array_size(list)));
+    json_object_set_new(doc, "left_out", list);
+    return doc;
+}
+
 static int verify(struct job *job, const struct data_file *file, const char *name)
 {
     struct verify v;
@@ -79,7 +96,7 @@ static int verify(struct job *job, const struct data_file *file, const char *nam
     status = walk(job, &v.c);
     job->g->verifying--;
     if (status == 0)
-        status = job_result(job, 200, verify_json(&v, name));
+        status = job_result(job, 200, add_left_out(verify_json(&v, name), file, name));
     replica_walk_fini(&v.c);
     return status;
 }

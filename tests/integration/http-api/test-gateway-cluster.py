@@ -188,6 +188,7 @@ def copies(c, g):
     assert [k['index'] for k in g.get('/api/v1/explain/d/a%20%25b?from=2')['chunks']] == [2]
     doc = alike(g, 'd/a%20%25b')
     assert doc['copies_read'] == 3 * len(data) // 4096 and not doc['problems'], doc
+    assert doc['left_out_count'] == 1 and [(x['path'], x['code']) for x in doc['left_out']] == [('/d/a %b', 'refused')], doc
     assert all('would be rebuilt' in fate['text'] for fate in g.get('/api/v1/explain/d/a%20%25b')['if_died'])  # on the fourth node
     body = json.dumps({'file_path': 'd/a %b'})
     status, old = job(g, post(g, '/repair/verify', '-H', 'Content-Type: application/json', '-d', body))

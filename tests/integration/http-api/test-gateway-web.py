@@ -269,7 +269,7 @@ def replicas(page):
     page.press('Replicas')
     page.see('3 replicas of 1 chunk', 'stays available')
     page.press('Verify')
-    page.see('all replicas match')
+    page.see('all replicas match', 'Not checked: its snapshots, trash and versions')
 
 
 @suite.case
