@@ -2,6 +2,7 @@
 /*
  * Implements scrub_path.h. No data crosses the network: SCRUB_CHUNKS makes the nodes read their replicas in all generations, and the
  * replica walk makes the holders read the fragments of every stripe that a stub refers to. A node repairs what such a read has found.
+ * It serves recent writes from memory, so SCRUB_JOURNAL finally makes it read their copy on the disk.
  *
  * A file with corruption becomes a *suspect*. The affected chunks of many suspects are read again together until the repairs stop making
  * progress, so that the wait for data which cannot be repaired is not repeated for every file.
@@ -15,6 +16,7 @@
 #include "cli/cluster/path_walk.h"
 #include "cli/helpers.h"
 #include "cli/progress.h"
+#include "common/wire/damage.h"
 
 #define AT_ONCE 16U /* chunks of one request */
 #define CHUNKS_TIMEOUT_MS 60000
@@ -72,30 +74,39 @@ static void note_unanswered(struct tally *t, uint64_t nodes)
     t->silent_max = MAX(t->silent_max, nodes);
 }
 
+/* Sends @req to all nodes, and adds their reports to @t. Returns whether all of them have answered. */
+static bool ask_nodes(struct path_scrub *scrub, struct storage_query *d, const struct scrub_req *req, struct tally *t)
+{
+    struct scrub_servers *s = &scrub->servers;
+    uint64_t silent = 0;
+
+    scrub_servers_init(s, d, 0, false);
+    storage_query_scrub(d, s->endpoints, s->stores, s->n, req, CHUNKS_TIMEOUT_MS, s->reports, s->statuses);
+    for (unsigned i = 0; i < s->n; i++) {
+        t->blocks_read += s->reports[i].read_blocks;
+        t->blocks_found += s->reports[i].read_damaged;
+        t->blocks_left += s->reports[i].unknown;
+        silent += !s->reports[i].present;
+        scrub->refused = scrub->refused || s->statuses[i] == -TC_E_PERM;
+    }
+    scrub_servers_fini(s);
+    note_unanswered(t, silent);
+    return !silent;
+}
+
 /* Has all nodes read the chunk of @k and the next ones, unless another file has shared them. */
 static void scrub_replicas(struct reading *r, const struct chunk_replicas *k)
 {
     const uint32_t n_chunks = data_file_of(k->layer->ino, k->layer->size).chunks;
-    struct scrub_servers *s = &r->scrub->servers;
-    uint64_t indexes[AT_ONCE], silent = 0;
+    uint64_t indexes[AT_ONCE];
     struct scrub_req req = {.action = SCRUB_CHUNKS, .ino = k->layer->ino, .indexes.items = indexes};
 
     for (uint32_t at = k->index; at < n_chunks && req.indexes.n < AT_ONCE && seen_add(r->c.seen, SEEN_KEY(SEEN_REPLICAS, req.ino, at));)
         indexes[req.indexes.n++] = at++;
     if (!req.indexes.n)
         return;
-    scrub_servers_init(s, &r->c.d, 0, false);
-    storage_query_scrub(s->d, s->endpoints, s->stores, s->n, &req, CHUNKS_TIMEOUT_MS, s->reports, s->statuses);
-    for (unsigned i = 0; i < s->n; i++) {
-        r->tally.blocks_read += s->reports[i].read_blocks;
-        r->tally.blocks_found += s->reports[i].read_damaged;
-        r->tally.blocks_left += s->reports[i].unknown;
-        silent += !s->reports[i].present;
-        r->scrub->refused = r->scrub->refused || s->statuses[i] == -TC_E_PERM;
-    }
-    scrub_servers_fini(s);
-    note_unanswered(&r->tally, silent);
-    r->node_failed = r->node_failed || silent;
+    if (!ask_nodes(r->scrub, &r->c.d, &req, &r->tally))
+        r->node_failed = true;
     r->tally.chunks += req.indexes.n;
     if (r->scrub->options.rate)
         (void)fiber_sleep_ms(r->c.d.f, MIN((uint64_t)req.indexes.n * CHUNK_SIZE, k->layer->size) * 1000 / r->scrub->options.rate);
@@ -282,6 +293,22 @@ static bool scrub_file(struct path_walk *w, const struct found_file *file)
     return true;
 }
 
+/* A node's corrupt journal counts as one block, whichever files its records belong to. */
+static void scrub_journals(struct path_scrub *s)
+{
+    struct tally t = {0};
+
+    if (s->total.chunks)
+        (void)ask_nodes(s, &s->walk.c->query, &(struct scrub_req){.action = SCRUB_JOURNAL}, &t);
+    if (s->total.unanswered) /* A node that is down has been counted for each file already. */
+        t.unanswered = 0;
+    if (t.blocks_found && !s->walk.c->json) {
+        progress_end();
+        printf("Found a corrupt journal record on %" PRIu64 " storage node%s\n", t.blocks_found, plural(t.blocks_found));
+    }
+    tally_add(&s->total, &t);
+}
+
 /* Like the counters of the nodes, `found`, `repaired` and `left` include both blocks and fragments. */
 static void print_total(const struct path_scrub *s)
 {
@@ -325,6 +352,7 @@ int scrub_path(struct context *c, const char *path, struct scrub_path_options op
     status = path_walk_run(&s->walk, path);
     if (status == 0) {
         settle_suspects(s);
+        scrub_journals(s);
         progress_end();
         print_total(s);
         status = tally_left(&s->total) || s->total.unanswered || s->walk.failed ? CLI_FAILED : CLI_OK;

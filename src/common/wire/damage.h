@@ -9,6 +9,8 @@
 #include "common/wire/schema.h"
 
 enum { MSG_DAMAGED_CHUNKS = 140, MSG_FILES_OF = 141 }; /* of enum msg_type */
+/* The node reads its journal, and reports a corrupt record like a corrupt block of SCRUB_CHUNKS. An older node only reports. */
+enum { SCRUB_JOURNAL = 6 }; /* of enum scrub_action */
 
 #define FILES_OF_INODES_MAX 8192u
 

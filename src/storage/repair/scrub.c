@@ -25,12 +25,14 @@
 #include "storage/repair/scrub_int.h"
 #include "storage/stripes/fragment_repair.h"
 #include "common/wire/clock.h"
+#include "common/wire/damage.h"
 
 #define RATE_DEFAULT (32u << 20)
 #define INTERVAL_NS (7 * 24 * 3600 * NS_PER_S)
 #define LATE_NS (24 * UINT64_C(3600) * NS_PER_S) /* A scrub is overdue after three intervals, but not before this. */
 #define IDLE_NS (500 * NS_PER_MS)
 #define SAVE_EVERY_NS (10 * NS_PER_S)
+#define RENEWAL_NS (20 * NS_PER_S) /* for which a request waits until a corrupt journal record is no longer needed */
 #define CHUNKS_MAX 64 /* of one request */
 #define SCRUB_PAGE 64 /* chunks whose inodes are asked for at once */
 #define HEAD_BYTES 56
@@ -171,12 +173,42 @@ static void trim_left(struct scrub *c, const struct chunk_read *rd, const struct
 
 /* ---- the walk: index and journal -------------------------------------------------------------------------------------- */
 
+struct journal_check {
+    struct chunk_store *cs;
+    uint64_t from, bad;
+};
+
+static void journal_check_run(void *check)
+{
+    struct journal_check *x = check;
+
+    x->bad = chunk_store_check_journal(x->cs, x->from);
+}
+
+/* Returns the position of a corrupt record, whose repair has then begun, or 0. */
+static uint64_t check_journal(struct fiber *f, struct scrub *c)
+{
+    struct journal_check x = {.cs = c->s->cs, .from = chunk_store_journal_begin(c->s->cs)};
+
+    c->s->busy++;
+    fiber_run_job(f, &c->journal_checks, journal_check_run, &x);
+    c->s->busy--;
+    if (x.bad) {
+        c->found++;
+        c->repaired++;
+        c->save_wanted = true;
+        LOG_ERR("storage", "corrupt journal record on disk; flushing the journal to the chunk files now. Check the disk",
+                "node=%u pos=%llu", c->s->cfg.node, (unsigned long long)x.bad);
+        chunk_store_renew_journal(c->s->cs);
+    }
+    return x.bad;
+}
+
 static void check_run(void *scrub)
 {
     struct scrub *c = scrub;
     struct walk *w = &c->walk;
 
-    w->journal_bad = chunk_store_check_journal(c->s->cs, w->journal_from);
     w->index_status = chunk_store_check_index(c->s->cs);
     chunk_store_recount_run(c->s->cs, &w->recount);
 }
@@ -185,19 +217,12 @@ static void check(struct fiber *f, struct scrub *c)
 {
     struct walk *w = &c->walk;
 
+    (void)check_journal(f, c);
     w->checking = true;
-    w->journal_from = chunk_store_journal_begin(c->s->cs);
     chunk_store_recount_begin(c->s->cs, &w->recount);
     run_job(f, c, &w->checks, check_run);
     w->checking = false;
     chunk_store_recount_end(c->s->cs, &w->recount);
-    if (w->journal_bad) {
-        c->found++;
-        c->repaired++;
-        LOG_ERR("storage", "corrupt journal record on disk; flushing the journal to the chunk files now. Check the disk",
-                "node=%u pos=%llu", c->s->cfg.node, (unsigned long long)w->journal_bad);
-        chunk_store_renew_journal(c->s->cs);
-    }
     c->found += w->index_status == -TC_E_DAMAGED;
     if (w->index_status < 0)
         LOG_ERR("storage", "cannot read all of the index", "node=%u err=%s", c->s->cfg.node, tc_error_name(w->index_status));
@@ -580,6 +605,18 @@ static int scrub_chunks(struct fiber *f, void *request)
     return 0;
 }
 
+static int scrub_journal(struct fiber *f, void *request)
+{
+    struct request *q = request;
+    struct storage_server *s = q->s;
+    const uint64_t bad = check_journal(f, s->scrub), until = env_now(s->env) + RENEWAL_NS;
+
+    while (chunk_store_journal_begin(s->cs) <= bad && env_now(s->env) < until && fiber_sleep_until(f, env_now(s->env) + IDLE_NS) == 0)
+        ;
+    report(q, &(struct tally){.damaged = bad != 0, .unknown = chunk_store_journal_begin(s->cs) <= bad});
+    return 0;
+}
+
 void handle_scrub(struct request *q)
 {
     struct storage_server *s = q->s;
@@ -596,7 +633,8 @@ void handle_scrub(struct request *q)
     }
     switch (req->action) {
     case SCRUB_CHUNKS:
-        if (fiber_start(&s->fibers, scrub_chunks, q) < 0)
+    case SCRUB_JOURNAL:
+        if (fiber_start(&s->fibers, req->action == SCRUB_CHUNKS ? scrub_chunks : scrub_journal, q) < 0)
             request_reply(q, -TC_E_NOMEM, NULL, NULL, NULL);
         return;
     case SCRUB_START:
@@ -665,6 +703,7 @@ void scrub_open(struct storage_server *s)
     c->s = s;
     c->timer.fn = tick;
     env_queue_init(s->env, &c->walk.checks, true);
+    env_queue_init(s->env, &c->journal_checks, true);
     durable_init(&c->file, s->vfs, s->dir, "scrub");
     identity_guard(&c->file, s->id.store);
     load(c);

@@ -18,7 +18,6 @@ struct walk { /* one pass over the store */
     struct env_queue checks; /* Reading a large index takes minutes, for which saving a map must not wait. */
     bool checking;
     int index_status;
-    uint64_t journal_from, journal_bad;
     struct chunk_recount recount;
     uint64_t next_at, rate;
     uint64_t chunks, bytes, dropped, trimmed;
@@ -28,6 +27,7 @@ struct scrub {
     struct storage_server *s;
     struct env_timer timer;
     struct walk walk;
+    struct env_queue journal_checks; /* A request must not wait for the check of the index. */
     struct patient *patients; /* hash */
     struct kv_node *waiting;  /* the patients without a running attempt, in the order in which they are due */
     uint64_t turns;           /* how often one has been put there */

@@ -340,6 +340,22 @@ def deleted_chunk_file(c, mount):
 
 
 @suite.case
+def journal(c, mount):
+    """A node serves recent writes from memory, while their only copy on its disk is in the journal."""
+    file = mount / 'recent/file'
+    put(file)
+    wait_until('all replicas', lambda: c.tercet('verify', str(file)))
+    put(file, 4 * KIB)
+    block = file.read_bytes()[:4 * KIB]
+    path, = wait_until('the record', lambda: [p for p in Path(c.data('storage-2')).glob('journal/*.seg') if block in p.read_bytes()])
+    flip(path, -(-path.read_bytes().index(block) // (4 * KIB)))
+    doc = ask(c, 0, 'scrub', file)
+    assert (doc['found'], doc['repaired']) == (1, 1), doc
+    assert ask(c, 0, 'scrub', file)['found'] == 0
+    print('ok: a corrupt journal record')
+
+
+@suite.case
 def failing_node(c, mount):
     top = mount / 'failing'
     path = chunk_file(c, put(top / 'file'))
@@ -378,7 +394,7 @@ def main():
             old_leader(c, top)
             fragments(c, top, False)
             return
-        for case in history, shared, versions, share, names, deleted_chunk_file:
+        for case in history, shared, versions, share, names, deleted_chunk_file, journal:
             case(c, top)
         if root:
             obstacles(c, top)
