@@ -337,7 +337,8 @@ static void print_total(const struct path_scrub *s)
     if (t->stripeless)
         printf("%s cannot be decoded for lack of fragments\n", format_bytes(t->stripeless * BLOCK_SIZE, size));
     if (tally_left(t))
-        printf("Data that files share is listed once. `tercet damaged` lists all files that have lost data.\n");
+        printf("A chunk is listed under one file, although its corrupt blocks may belong only to a snapshot or a clone.\n"
+               "`tercet damaged` lists the files that have lost data.\n");
 }
 
 int scrub_path(struct context *c, const char *path, struct scrub_path_options options)
