@@ -724,7 +724,7 @@ def classes(page):
         own.go('/files/cold.bin', 'Replicas')
         own.press('Replicas')
         own.see('2 MiB in 1 stripe (2+1)', 'saving 3 MiB', 'stays available')
-        for file in fragment_files({n: c.data('storage-%d' % n) for n in (1, 2)}):
+        for file in fragment_files({n: c.data('storage-%d' % n) for n in (1, 2, 3)}):  # A data fragment would stay readable.
             os.truncate(file.path, 0)
         own.press('Verify')
         own.see('2 MiB cannot be read for lack of fragments')
