@@ -667,7 +667,7 @@ static void random_operation(void)
 
     if (what == 0) {
         m.dirs[dir].rank = draw(RANKS);
-        assign(m.dirs[dir].rank, dir_ino(dir));
+        assign((enum rank)m.dirs[dir].rank, dir_ino(dir));
         for (int i = 0; i < m.n_files; i++)
             m.files[i].told = -1; /* The nodes walk. */
     } else if (what <= 2) {
