@@ -63,7 +63,7 @@ WIRE_DECLARE(fragment_item, FRAGMENT_ITEM)
     F(bin, intact, 6, false)          /* 32 bytes, with a bit for each block of the range; the payload has zeros for the others */ \
     F(u64, sum, 7, false)             /* of that payload, which no hash in the header covers */ \
     F(boolean, bad_trailer, 8, false) /* for FRAGMENT_TRAILER; the node has tried to write the file again */
-WIRE_DECLARE(fragment_res, FRAGMENT_RES)
+WIRE_DECLARE(fragment_res, FRAGMENT_RES) // NOLINT(clang-analyzer-optin.performance.Padding): the keys determine the order
 
 enum holder_space {
     HOLDER_SPACIOUS,
