@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include "common/base/work.h"
+#include "common/wire/class_notices.h"
 #include "sim/stripes.h"
 #include "storage/chunks/chunk_salvage.h"
 #include "storage/stripes/finder.h"
@@ -365,6 +366,7 @@ START_TEST(a_scrub_finds_a_renamed_file)
     as_client(make_directory, NULL);
     set_class("archive", scene.ino);
     await_quiet();
+    (void)trap_set((struct trap){.type = MSG_CLASS_NOTICES, .drop = true}); /* Below level 27, a rename issues no notice. */
     as_client(move_file, NULL);
     await_quiet();
     ck_assert_uint_eq(asks->caught, 0);
