@@ -417,6 +417,29 @@ START_TEST(purge_spares_what_a_member_may_lack)
 }
 END_TEST
 
+static void overtake(int node, const struct store_beat_req *req TC_UNUSED)
+{
+    if (node != LEAVER)
+        return;
+    w->leader.on_beat = NULL;
+    sim_disk_slow(sim_node_disk(w->s[LEAVER]), SIM_DISK_SYNC, 0);
+    fake_leader_place(&w->leader, AFTER, NULL);
+    fake_leader_place(&w->leader, AFTER, BEFORE);
+}
+
+/* The map is saved while the sync of a write still lasts, so the index does not show that write yet. */
+START_TEST(purge_waits_for_a_write_that_is_under_way)
+{
+    world_run(w, 1100);
+    sim_disk_slow(sim_node_disk(w->s[LEAVER]), SIM_DISK_SYNC, NS_PER_S);
+    w->leader.on_beat = overtake;
+    ck_assert_int_eq(world_write(w, LEAVER, INO, 0, 0, 1, 2, 1, 0), -TC_E_STALE_EPOCH);
+    ck_assert_uint_eq(verifies, 0);
+    world_run(w, 2000);
+    ck_assert_uint_gt(verifies, 0);
+}
+END_TEST
+
 /* Nodes 1 and 4 are in one zone, so the group needs this node's copy until it has rejoined, although all members have the blocks. */
 START_TEST(purge_spares_what_a_crowded_group_needs)
 {
@@ -530,7 +553,8 @@ int main(void)
                             rebuild_after_a_failure_reads_nothing_extra, version_that_a_quorum_disproves,
                             verified_range_has_no_gaps_and_expires, purge_quarantines_what_the_members_have_lost,
                             purge_spares_what_a_member_may_lack, purge_quarantines_nothing_while_a_member_is_down,
-                            no_repair_before_the_purge, truncated_version_is_verified, purge_spares_what_a_crowded_group_needs};
+                            no_repair_before_the_purge, truncated_version_is_verified, purge_spares_what_a_crowded_group_needs,
+                            purge_waits_for_a_write_that_is_under_way};
     Suite *suite = suite_create("storage-retire");
     SRunner *runner = srunner_create(suite);
     TCase *tcase = tcase_create("all");

@@ -226,6 +226,12 @@ bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum group_wor
     return kind == WORK_BACKFILL && node_space_stops_copy(r->s, &r->s->map->pgs[pg], in_flight);
 }
 
+/* A purge would delete the blocks of a write that is still on its way to the disk, without having judged them. */
+static bool awaits_writes(const struct recovery *r, enum group_work kind)
+{
+    return (kind == WORK_DROP || kind == WORK_SHED) && r->s->overtaken_writes;
+}
+
 /* Starts the groups of this priority that are ready. Returns false if some may have to wait for a place. */
 static bool start_groups(struct recovery *r, enum priority priority)
 {
@@ -243,7 +249,8 @@ static bool start_groups(struct recovery *r, enum priority priority)
             count_table_pass(SCANNED_PER_UNIT, 0);
         r->cursor = pg + 1 < r->n_pgs ? pg + 1 : 0;
         if (p->want != WORK_NONE && p->want != WORK_DIGEST && !p->running && now >= p->retry_at && priority_of(p) <= priority &&
-            !recovery_spares_space(r, pg, p->want, 0) && (p->want != WORK_DROP || r->n_dropping < DROPS_AT_ONCE))
+            !recovery_spares_space(r, pg, p->want, 0) && (p->want != WORK_DROP || r->n_dropping < DROPS_AT_ONCE) &&
+            !awaits_writes(r, p->want))
             group_start(r, pg, p->want);
     }
     return true;

@@ -97,6 +97,7 @@ void request_free(struct request *q)
     DL_DELETE(s->requests, q);
     s->n_requests--;
     s->fenced_writes -= q->fenced;
+    s->overtaken_writes -= q->overtaken;
     s->read_blocks -= q->read_blocks;
     turn_over(q);
     buf_unref(q->head);

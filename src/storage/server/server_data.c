@@ -136,6 +136,18 @@ static void write_done(struct chunk_write_op *op)
     request_reply(q, 0, &write_res_schema, &res, NULL);
 }
 
+void writes_note_overtaken(struct storage_server *s)
+{
+    for (struct request *q = s->requests; q; q = q->next) {
+        for (uint32_t i = 0; q->queued && !q->overtaken && i < q->op.write.n; i++) {
+            const struct write_item *it = &q->u.write.items.items[q->slots[i]];
+
+            q->overtaken = pg_moved(s, it->pg, it->pg_epoch);
+            s->overtaken_writes += q->overtaken;
+        }
+    }
+}
+
 static bool write_shape(const struct write_item *it, uint64_t payload_left)
 {
     if (it->first >= BLOCKS_PER_CHUNK || !it->count || it->count > BLOCKS_PER_CHUNK - it->first || !it->vepoch)
@@ -251,6 +263,7 @@ static void handle_write(struct request *q)
         relay_forward(q);
     k = req->session && k ? wait_for_migration(q, results, k) : k;
     q->results = results;
+    q->queued = true;
     q->writing = req->session && TC_RULE(FENCED_DRAIN);
     q->op.write = (struct chunk_write_op){.items = q->items, .n = k, .payload = q->payload, .done = write_done};
     chunk_store_write(s->cs, &q->op.write);

@@ -92,6 +92,7 @@ struct request {
     uint64_t need;     /* map epoch waited for */
     bool waiting;
     bool writing, fenced; /* a client's WRITE that is queued for the disk; it counts in fenced_writes */
+    bool queued, overtaken; /* any WRITE that is queued for the disk; it counts in overtaken_writes */
     union {
         union store_request u;
         struct backup_list_req backup_list;
@@ -239,6 +240,7 @@ struct storage_server {
 
     struct request *requests; /* all */
     uint32_t fenced_writes;   /* those that were queued for the disk before their session died (PROTOCOL 4.6) */
+    uint32_t overtaken_writes; /* those that were queued for the disk before their PG got a new epoch (PROTOCOL 6.12) */
     uint32_t n_requests;
     struct stranger strangers[STRANGERS_MAX]; /* by peer; one is forgotten for another */
     uint64_t plain_told; /* when somebody without a key was logged last */
@@ -352,6 +354,8 @@ void joined_kick(struct storage_server *s); /* shed[] changed */
 void handle_data(struct request *q);
 /* 0: go on with it. Else it was answered, or waits for the map. */
 int request_admit(struct request *q, uint64_t session, uint32_t incarnation, uint64_t barrier);
+/* Updates overtaken_writes. Call this with each new map, before recovery sees it. */
+void writes_note_overtaken(struct storage_server *s);
 
 /* server_digests.c */
 void handle_digests(struct request *q);

@@ -183,6 +183,7 @@ static void map_job_done(struct env_job *j)
              (unsigned long long)s->map->epoch, s->map->n_stores, s->map->pgs != NULL);
     leader_learn(s, s->map);
     keys_map_changed(s);
+    writes_note_overtaken(s);
     recovery_map_changed(s);
     stripes_map_changed(s);
     joined_kick(s);
