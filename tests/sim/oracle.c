@@ -105,6 +105,16 @@ static unsigned intact_copies(const struct oracle_version *v)
     return n;
 }
 
+/* A reader may store the same bytes again under a new epoch (PROTOCOL 3.6). A node that has missed that has an outdated version. */
+static bool is_superseded(const struct oracle_version *v, unsigned node)
+{
+    for (unsigned i = 0; i < ORACLE_NODES; i++) {
+        if (v->copies[i].intact && v->copies[i].vepoch <= v->copies[node].vepoch)
+            return false;
+    }
+    return intact_copies(v) > 0;
+}
+
 /* Counts the copies that were still intact when the transition began in which @node left. Tercet may have verified them in good faith. */
 static unsigned struck_too_late(const struct oracle *o, const struct oracle_version *v, unsigned node)
 {
@@ -173,7 +183,7 @@ static void judge_discard(struct oracle *o, const struct oracle_version *v, unsi
         verdict = VERDICT_READ_ERROR_PERMANENT;
     else if (left && !is_member(o, v->chunk->pg, node) && map_is_voter(&o->pgs[v->chunk->pg].map, o->nodes[node].store))
         verdict = VERDICT_PURGED_BELOW_FACTOR;
-    if (left >= factor)
+    if (left >= factor || (!is_member(o, v->chunk->pg, node) && is_superseded(v, node)))
         o->counts[COUNT_DISCARDED]++;
     else if (!is_member(o, v->chunk->pg, node) && group_has_forgotten(o, v) &&
              probe_quarantined(&o->c->stores[node], v->block % BLOCKS_PER_CHUNK, v->data))
@@ -209,8 +219,10 @@ static void see_block(void *arg, const struct probe_block *b)
     while (v && v->sum != b->sum)
         v = v->next;
     copy = v ? &v->copies[b->store - b->store->c->stores] : NULL;
-    if (copy)
+    if (copy) {
+        copy->vepoch = copy->listed ? MAX(copy->vepoch, b->vepoch) : b->vepoch;
         copy->listed = true;
+    }
     if (copy && b->stub)
         copy->seen = copy->seen || has_stripe(b);
     for (enum probe_source source = 0; copy && !b->stub && !copy->seen && source < PROBE_SOURCES; source++)
@@ -226,7 +238,7 @@ static void update_copy(struct oracle *o, struct oracle_version *v, unsigned nod
     copy->seen = false;
     if (copy->intact && !was_intact) {
         o->counts[COUNT_REPAIRED] += copy->struck_at != 0;
-        *copy = (struct oracle_copy){.intact = true, .listed = true};
+        *copy = (struct oracle_copy){.intact = true, .listed = true, .vepoch = copy->vepoch};
     } else if (was_intact && !copy->intact && (occasion == AFTER_FAULT || row_fault)) {
         o->counts[COUNT_LOST_WITH_ROW] += row_fault;
         copy->struck_at = sim_now(o->c->s);

@@ -88,6 +88,7 @@ struct oracle_copy {
     bool seen;          /* by the scan in progress */
     bool read_failed;   /* The node's last attempt to read it failed. */
     uint64_t struck_at; /* when a fault destroyed it; 0 if it is intact, or if no fault did */
+    uint64_t vepoch;    /* the highest epoch under which the node had these bytes when they were last seen */
 };
 
 struct oracle_version {
