@@ -281,7 +281,10 @@ static int zones_of_layout(const struct protection *p, const struct layout *l)
     return zones;
 }
 
-/* A change of kind drains a node from some layouts. Draining a node that is down gives up nothing, and so need keep only the promise. */
+/*
+ * A change of kind drains a node from some layouts. Draining a node that is down gives up nothing, and so need keep only the promise. So
+ * does a layout that a rebuild happens to have spread further than it was at first.
+ */
 static void follow_drains(struct protection *p, struct fsm *state)
 {
     const struct classes *classes = fsm_groups(state).classes;
@@ -297,9 +300,10 @@ static void follow_drains(struct protection *p, struct fsm *state)
         *d = now;
         for (uint32_t k = 0; k < layout_count(classes) && known && known->state == STORE_UP; k++) {
             const struct layout *l = &classes->layouts[k];
+            const int zones = zones_of_layout(p, l), first = find_layout(p->layouts, l->id)->first_zones;
 
             if (d->drained || !disk_kind_fits(d->kind, l->shape.disks))
-                d->layouts[k] = (struct told_layout){l->id, {[UNIT_ZONE] = zones_of_layout(p, l)}};
+                d->layouts[k] = (struct told_layout){.id = l->id, .survives[UNIT_ZONE] = MIN(zones, first)};
         }
     }
 }
@@ -314,7 +318,8 @@ static void follow_promises(struct protection *p, struct fsm *state)
         const struct survival promised = layout_promised(&classes->layouts[i]);
         const struct told_layout *earlier = find_layout(p->layouts, classes->layouts[i].id);
 
-        now[i] = (struct told_layout){classes->layouts[i].id, {(int)promised.zones, (int)promised.machines, (int)promised.disks}};
+        now[i] = (struct told_layout){classes->layouts[i].id, {(int)promised.zones, (int)promised.machines, (int)promised.disks},
+                                      earlier->id ? earlier->first_zones : zones_of_layout(p, &classes->layouts[i])};
         for (enum unit kind = 0; kind < UNITS && p->map_epoch / MAP_LEAP == fsm_map_epoch(state) / MAP_LEAP; kind++) {
             if (now[i].survives[kind] < earlier->survives[kind])
                 cluster_fail(p->c, "promise-lowered: layout %" PRIu64 " now promises to survive the loss of %d %s instead of %d", now[i].id,

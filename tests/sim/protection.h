@@ -14,6 +14,7 @@ enum { PROTECTION_PGS = 128 };
 struct told_layout {
     uint64_t id;
     int survives[UNITS];
+    int first_zones; /* that its worst group survived when it was created */
 };
 
 struct protection {
