@@ -3,6 +3,7 @@
  * Scripted cases for the takeover of a client (FUSE.md 7). Client 0 is killed at a critical moment, and a new process must continue from
  * its takeover state without losing or repeating an operation.
  */
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -10,6 +11,7 @@
 #include "client/writeback/writeback.h"
 #include "common/env/takeover_memory.h"
 #include "common/wire/schema.h"
+#include "meta/fsm/fsm.h"
 #include "sim/scene.h"
 
 static struct {
@@ -384,6 +386,39 @@ START_TEST(unknown_x)
     lease_lost(c, inode_find(c, s.ino), 0);
     actor_new(&s.c->clients[0], plain_reader, &s);
     ck_assert(scene_wait(&s, &s.ended, 5000));
+}
+END_TEST
+
+static void numbered_maker(struct actor *a)
+{
+    char name[16];
+
+    (void)snprintf(name, sizeof(name), "%" PRIu64, it.number++);
+    if (actor_ready(a))
+        (void)a_make(a, tc_client_root(a->cl->tc), name, S_IFREG | 0644, true);
+}
+
+/* The second process has learned the outcome of only one of two creates when it dies. */
+START_TEST(killed_between_two_outcomes)
+{
+    struct scene s = {0};
+    struct fsm *state;
+
+    begin(&s, 1);
+    state = meta_server_fsm(cluster_leader(s.c)->server);
+    s.holds[0] = (struct hold){MSG_MAKE, WIRE_REPLY, s.c->clients[0].node, UINT64_MAX, 100};
+    for (int i = 0; i < 2; i++)
+        actor_new(&s.c->clients[0], numbered_maker, &s);
+    scene_run(&s, 500);
+    ck_assert_uint_eq(fsm_leases_of(state, s.c->clients[0].tc->link.session, 0, (uint64_t[2]){0}, 2), 2);
+    s.holds[0] = (struct hold){MSG_COMMIT, WIRE_REPLY, s.c->clients[0].node, UINT64_MAX, 1};
+    another_process(&s);
+    while (s.holds[0].times)
+        scene_run(&s, 1);
+    scene_run(&s, 20);
+    another_process(&s);
+    scene_run(&s, 10000);
+    ck_assert_uint_eq(fsm_leases_of(state, s.c->clients[0].tc->link.session, 0, (uint64_t[1]){0}, 1), 0);
 }
 END_TEST
 
@@ -1153,6 +1188,7 @@ int main(void)
                                   truncated_block_is_in_flight,
                                   truncated_blocks_are_fenced,
                                   unknown_x,
+                                  killed_between_two_outcomes,
                                   cluster_id_before_the_first_map,
                                   first_batch,
                                   fenced_and_unanswered,

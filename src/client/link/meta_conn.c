@@ -339,7 +339,7 @@ static void rpc_leave(struct rpc *r)
     l->slots[r->id & 0xffff] = NULL;
     DL_DELETE(l->inflight, r);
     l->n_inflight--;
-    if (r->mutation && r->seq && r->session == l->session)
+    if (r->mutation && r->seq && r->session == l->session && !resume_is_resolving(r))
         seq_finished(l, r->seq);
 }
 

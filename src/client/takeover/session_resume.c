@@ -362,6 +362,18 @@ void resume_resolve_requests(struct link *l, void (*done)(struct tc_client *c))
     decide_done(r);
 }
 
+bool resume_is_resolving(const struct rpc *r)
+{
+    return r->done == decided;
+}
+
+void resume_outcomes_applied(struct link *l)
+{
+    for (unsigned i = 0; session_resumed(l) && i < l->resume->n; i++)
+        seq_finished(l, l->resume->first + i);
+    rpc_pump(l);
+}
+
 const struct request_outcome *resume_outcome(const struct link *l, unsigned n)
 {
     return l->resume && n < l->resume->n_all ? &l->resume->seqs[n] : NULL;

@@ -27,6 +27,8 @@ void resume_save_request(struct link *l, const struct rpc *r); /* Call it after 
 /* Saves the reply to @r. Call it before resume_request_finished(). */
 void resume_save_reply(struct link *l, const struct rpc *r, int status, struct slice body);
 void resume_request_finished(struct link *l, uint64_t seq);
+/* Whether @r asks for the outcome of a previous process's mutation. Its sequence number is finished by resume_outcomes_applied(). */
+bool resume_is_resolving(const struct rpc *r);
 void resume_caller_answered(struct link *l, uint64_t behalf); /* Drops the replies that were saved for this kernel request. */
 
 /* ---- the next process ---- */

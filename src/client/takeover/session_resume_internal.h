@@ -45,6 +45,8 @@ struct request_outcome {
 bool session_resumed(const struct link *l);
 /* Finds out the outcome of every mutation that was in flight, and then calls @done. The session must be valid. */
 void resume_resolve_requests(struct link *l, void (*done)(struct tc_client *c));
+/* Lets the servers forget those outcomes. Until then, a further takeover asks for them again. */
+void resume_outcomes_applied(struct link *l);
 /* Returns outcome number @n, counting from 0, or NULL after the last one. */
 const struct request_outcome *resume_outcome(const struct link *l, unsigned n);
 void resume_fini(struct link *l);

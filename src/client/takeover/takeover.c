@@ -340,6 +340,7 @@ static void all_decided(struct tc_client *c)
         if (d->known && !d->over && d->status == 0)
             learn(c, d);
     }
+    resume_outcomes_applied(&c->link);
     takeover_confirm_leases(c);
     takeover_end(c, 0);
 }
