@@ -83,7 +83,7 @@ static void tally_add(struct reclassify *r, enum class_row tally, uint64_t file,
     struct rowbuf b = {row, row + size, false};
     uint64_t before = 0;
 
-    for (struct rowget g = rowget_of(value_slice(&old)); g.p < g.end;) {
+    for (struct rowget g = old.len ? rowget_of(value_slice(&old)) : (struct rowget){0}; g.p != g.end;) {
         const uint64_t id = get_u64(&g), count = get_u64(&g);
 
         if (g.bad) {
