@@ -247,7 +247,7 @@ CASES = {
     'NARROW_COPIES': ('sim/test-cases-narrow', 'remaining_nodes_copy'),
     'EVERYONE_COPIES': ('sim/test-cases-replicas', 'lagging_replica_copies'),
     'FRESH_REPLIES': ('sim/test-cases-replicas', 'read_across_the_change'),
-    'MOVE_FIRST': ('sim/test-cases-former-holders', 'leaving_holder'),
+    'MOVE_FIRST': ('sim/test-cases-former-holders', 'drain_waits_for_the_fragments'),
     'SPREAD_FIRST': ('sim/test-cases-former-holders', 'crowded_group'),
     'MOVES_KEEP_PROMISE': ('sim/test-cases-promises', 'change_of_kind_waits'),
     'DRAINS_KEEP_PROMISE': ('sim/test-cases-promises', 'drain_that_crowds_fragments_needs_a_confirmation'),

@@ -317,6 +317,7 @@ START_TEST(a_late_stripe_does_not_replace_a_complete_one)
     ck_assert(!round->done);
     trap_release(puts);
     (void)node_call_finish(round);
+    ck_assert_uint_eq(fragments_seen(ino, leaving, NULL), 0);
     node_lose_disk(leaving);
     assert_survives_loss_of(holder_at(target, 1));
 }
@@ -523,6 +524,7 @@ START_TEST(a_late_repair_leaves_nothing_in_a_removed_layout)
     AWAIT(!group_now(group));
     trap_release(data);
     run_ms(1000);
+    ck_assert_uint_eq(fragments_seen(ino, 0, NULL), 2); /* The next map would make the node delete the fragment anyway. */
     trap_stop(maps);
     finders_enable(true);
     await_tidy();
