@@ -186,7 +186,7 @@ static void see_block(void *arg, const struct probe_block *b)
         const bool intact = b->bytes[source] && block_sum(b->bytes[source]) == b->sum;
 
         v->found_bytes = v->found_bytes || intact;
-        v->found_stored = intact && source != PROBE_JOURNAL;
+        v->found_stored = intact && (source == PROBE_PACKED || source == PROBE_OWN_FILE);
     }
 }
 
