@@ -363,8 +363,10 @@ static void see_damage(void *arg, const char *path)
     if (n->on_damage)
         n->on_damage(n->on_change_arg, path);
     if (path && !strstr(path, "/data/")) {
+        const struct store *s = &n->o->c->stores[number_of(n) - 1];
+
         n->struck = true;
-        n->struck_life = n->life;
+        n->struck_life = s->server ? sim_node_env(s->node) : n->life; /* It may have started in this very event. */
     }
     touch(n, path, true);
 }
