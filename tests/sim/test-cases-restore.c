@@ -8,6 +8,8 @@
 #include <sys/stat.h>
 
 #include "common/wire/salvage.h"
+#include "meta/fsm/fsm_salvage.h"
+#include "meta/snapshot/snapshot.h"
 #include "sim/restore.h"
 #include "sim/scene.h"
 
@@ -320,6 +322,28 @@ static void check_truncate(bool recover)
 }
 BOTH_WAYS(truncate_undone, check_truncate)
 
+/* A node deletes a replaced version only if the generation that replaced it is at most `made`. */
+START_TEST(queued_trim_spares_what_is_held)
+{
+    struct story t;
+    struct gc_item queued = {0};
+    struct meta_server *leader;
+    struct salvage_row salvage;
+
+    start(&t, true, 3);
+    mark(&t);
+    t.fill = 'b';
+    ck_assert_int_eq(run(&t, 0, put), 0);
+    fail_and_restore(&t);
+    leader = cluster_leader(t.s.c)->server;
+    salvage = fsm_salvage(meta_server_fsm(leader));
+    queued.ino = INO_ROOT + 1;
+    ck_assert(salvage_holds_inode(&salvage, queued.ino));
+    ck_assert_uint_eq(snapshots_of_gc(leader, &queued, 1), 1);
+    ck_assert_uint_lt(queued.made, salvage.generation);
+}
+END_TEST
+
 static void check_file_gone(bool recover)
 {
     struct story t;
@@ -603,7 +627,8 @@ BOTH_WAYS(one_node_of_three, check_one_of_three)
 int main(void)
 {
     const TTest *const tests[] = {append_written_back, append_closed, append_replaced, append_partly_buffered, truncate_undone, file_gone,
-                                  nothing_lost, open_at_the_time, slow_load, snapshot_deleted, snapshot_deletion_known_to_one,
+                                  nothing_lost, open_at_the_time, slow_load, queued_trim_spares_what_is_held,
+                                  snapshot_deleted, snapshot_deletion_known_to_one,
                                   journal_outdated, journal_hot, data_has_moved, one_node_of_three};
 
     return cases_run("restore", tests, ARRAY_SIZE(tests));

@@ -25,6 +25,7 @@
 #include "common/base/text.h"
 #include "common/base/work.h"
 #include "common/wire/schedule.h"
+#include "meta/fsm/fsm_salvage.h"
 #include "meta/server/server_narrow.h"
 
 #define GATE_NS (2 * NS_PER_S) /* the longest time for which the gate blocks other clients */
@@ -544,14 +545,18 @@ static bool kept_of(struct meta_server *s, uint64_t ino, uint32_t *room, struct 
     return copy || r == 0;
 }
 
+/* A recovery leaves the earlier trims in the queue. Those must spare the versions that have been replaced since (PROTOCOL 1.13). */
 uint32_t snapshots_of_gc(struct meta_server *s, struct gc_item *items, uint32_t n)
 {
+    const struct salvage_row salvage = n ? fsm_salvage(s->fsm) : (struct salvage_row){0};
     struct work_budget budget = work_budget();
     uint32_t room = KEPT_NUMBERS_MAX;
 
     for (uint32_t i = 0; fsm_snapshots_made(s->fsm) && i < n; i++) {
         if (!work_left(&budget) || !kept_of(s, items[i].ino, &room, &items[i].kept, &items[i].made))
             return i;
+        if (salvage_holds_inode(&salvage, items[i].ino))
+            items[i].made = (uint32_t)MIN((uint64_t)items[i].made, salvage.since - UINT64_C(1));
     }
     return n;
 }
