@@ -242,9 +242,11 @@ struct damage damage_member(struct sim_disk *d, struct sim_rng *rng)
             return (struct damage){.what = "one copy of its term and vote is damaged"};
         break;
     case 8:
-        if (sim_below(rng, 2) ? flip_any(d, rng, "meta/base") : chop_any(d, rng, "meta/base"))
-            return (struct damage){.what = "its base is damaged", .votes_gone = true};
-        break;
+        if (!(sim_below(rng, 2) ? flip_any(d, rng, "meta/base") : chop_any(d, rng, "meta/base")))
+            break;
+        if (sim_below(rng, 2) && flip_any(d, rng, "meta/base.tmp"))
+            return (struct damage){.what = "both copies of its base record are corrupt", .votes_gone = true};
+        return (struct damage){.what = "one copy of its base record is corrupt"};
     case 9:
         if (sim_below(rng, 2) ? flip_any(d, rng, kv) : chop_any(d, rng, kv))
             return (struct damage){.what = "its store is damaged"};
