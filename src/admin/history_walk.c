@@ -15,8 +15,8 @@ struct history_dir {
     struct history_dir *next;
     uint64_t ino;
     enum file_place place;
-    bool versions;    /* as in history_list_req */
-    const char *rest; /* Only this path below the directory is wanted, unless it is empty. */
+    bool versions; /* as in history_list_req */
+    char *rest;    /* Only this path below the directory is wanted, unless it is empty. */
     char *path;
 };
 
@@ -93,14 +93,13 @@ static void visit_file(struct history_walk *w, const struct history_item *item, 
 
 /* ---- directories ---- */
 
-static void dir_push(struct history_walk *w, struct history_dir dir, const char *path)
+static void dir_push(struct history_dir **stack, struct history_dir dir, const char *path, const char *rest)
 {
-    if (!seen_add(&w->seen, SEEN_KEY(SEEN_DIR, dir.ino, strlen(dir.rest))))
-        return;
-    dir.next = w->due;
+    dir.next = *stack;
     dir.path = tc_strdup(path);
-    w->due = tc_malloc(sizeof dir);
-    *w->due = dir;
+    dir.rest = tc_strdup(rest);
+    *stack = tc_malloc(sizeof dir);
+    **stack = dir;
 }
 
 static void visit_item(struct history_walk *w, const struct history_dir *dir, const struct history_item *item)
@@ -111,12 +110,12 @@ static void visit_item(struct history_walk *w, const struct history_dir *dir, co
     const enum file_place place = item->part == HISTORY_ENTRIES || item->part >= HISTORY_END ? dir->place : places[item->part];
     const char *rest = is_snapshot ? dir->rest : dir->rest + strcspn(dir->rest, "/");
     const size_t len = strlen(dir->path);
-    char *path = tc_asprintf("%s%s%s%s%.*s", dir->path, len && dir->path[len - 1] == '/' ? "" : "/", is_snapshot ? w->snapdir : "",
-                             is_snapshot ? "/" : "", (int)item->name.n, item->name.p);
+    char *path = tc_asprintf("%s%s%s%s%.*s%s", dir->path, len && dir->path[len - 1] == '/' ? "" : "/", is_snapshot ? w->snapdir : "",
+                             is_snapshot ? "/" : "", (int)item->name.n, item->name.p, item->shadowed ? " (shadowed)" : "");
 
     rest += *rest == '/';
     if (S_ISDIR(item->attr.mode))
-        dir_push(w, (struct history_dir){.ino = item->attr.ino, .place = place, .rest = rest}, path);
+        dir_push(item->shadowed ? &w->shadowed : &w->due, (struct history_dir){.ino = item->attr.ino, .place = place}, path, rest);
     else if (!*rest)
         visit_file(w, item, path, place);
     free(path);
@@ -148,15 +147,15 @@ static void dir_list(struct history_walk *w, const struct history_dir *dir)
         w->failed(w, dir->path, r);
 }
 
-static void walk_from(struct history_walk *w, struct history_dir top, const char *path)
+static void walk_due(struct history_walk *w)
 {
-    dir_push(w, top, path);
     while (w->due) {
         struct history_dir *dir = w->due;
 
         w->due = dir->next;
-        if (!w->fatal)
+        if (!w->fatal && seen_add(&w->seen, SEEN_KEY(SEEN_DIR, dir->ino, strlen(dir->rest))))
             dir_list(w, dir);
+        free(dir->rest);
         free(dir->path);
         free(dir);
     }
@@ -164,17 +163,27 @@ static void walk_from(struct history_walk *w, struct history_dir top, const char
 
 void history_walk_dir(struct history_walk *w, uint64_t dir, const char *path, bool is_top)
 {
-    walk_from(w, (struct history_dir){.ino = dir, .versions = is_top, .rest = ""}, path);
+    dir_push(&w->due, (struct history_dir){.ino = dir, .versions = is_top}, path, "");
+    walk_due(w);
 }
 
 void history_walk_path(struct history_walk *w, uint64_t dir, const char *path, const char *rest)
 {
     ASSERT(*rest);
-    walk_from(w, (struct history_dir){.ino = dir, .versions = !strchr(rest, '/'), .rest = rest}, path);
+    dir_push(&w->due, (struct history_dir){.ino = dir, .versions = !strchr(rest, '/')}, path, rest);
+    walk_due(w);
+}
+
+void history_walk_shadowed(struct history_walk *w)
+{
+    w->due = w->shadowed;
+    w->shadowed = NULL;
+    walk_due(w);
 }
 
 void history_walk_fini(struct history_walk *w)
 {
+    ASSERT(!w->due && !w->shadowed);
     seen_clear(&w->seen);
     free(w->leader);
 }

@@ -30,9 +30,10 @@ struct history_walk {
     void (*failed)(struct history_walk *w, const char *path, int status);
 
     struct seen_set seen;
-    struct history_dir *due; /* a stack of directories that are still to be listed */
-    char *leader;            /* the endpoint that has answered last */
-    int fatal;               /* After this error, no further request could succeed, so none is sent. */
+    struct history_dir *due;      /* a stack of directories that are still to be listed */
+    struct history_dir *shadowed; /* another, for history_walk_shadowed() */
+    char *leader;                 /* the endpoint that has answered last */
+    int fatal;                    /* After this error, no further request could succeed, so none is sent. */
 };
 
 /* Tells the walk that the caller covers the live inode @ino. Returns false if that was known. */
@@ -41,6 +42,8 @@ bool history_walk_exclude(struct history_walk *w, uint64_t ino);
 void history_walk_dir(struct history_walk *w, uint64_t dir, const char *path, bool is_top);
 /* Covers whatever has had the relative path @rest below the live directory @dir, which is at @path. */
 void history_walk_path(struct history_walk *w, uint64_t dir, const char *path, const char *rest);
+/* Ends those calls with the snapshots that a nearer one of the same name hides. They come last, because no path leads to them. */
+void history_walk_shadowed(struct history_walk *w);
 /* Whether the leader says that the file no longer exists. The nodes then delete its data, each at its own time. */
 bool history_walk_is_gone(struct history_walk *w, uint64_t ino);
 void history_walk_fini(struct history_walk *w);

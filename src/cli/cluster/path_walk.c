@@ -227,6 +227,7 @@ static void walk_history(struct path_walk *w, const char *path)
     for (size_t i = 0; i < w->n_dirs; i++)
         history_walk_dir(h, w->dirs[i].ino, w->dirs[i].path, i == 0);
     walk_ancestors(w, path);
+    history_walk_shadowed(h);
     if (h->fatal == -TC_E_VERSION) /* The exit status stays as it was with that release, so that an upgrade breaks no script. */
         leave_out(w, path, failure_name(FAIL_TOO_OLD),
                   "its snapshots, trash and versions, because the metadata leader runs an older release");

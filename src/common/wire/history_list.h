@@ -37,7 +37,8 @@ WIRE_DECLARE(history_list_req, HISTORY_LIST_REQ)
     F(u32, part, 1, false) \
     F(str, name, 2, true) \
     S(attr, attr, 3, true)          /* of a regular file or a directory */ \
-    F(boolean, unchanged, 4, false) /* This file in a snapshot has the same blocks as the inode attr.file has now. */
+    F(boolean, unchanged, 4, false) /* This file in a snapshot has the same blocks as the inode attr.file has now. */ \
+    F(boolean, shadowed, 5, false)  /* In this directory, the name leads to a nearer snapshot. */
 WIRE_DECLARE(history_item, HISTORY_ITEM)
 
 /* A page may be empty without being the last. */

@@ -18,6 +18,7 @@ struct lister {
     struct history_list_res *res;
     struct history_cursor *at;
     bool is_live, is_versioned; /* It has a name outside the trash and snapshots; it is the top of a versioned directory. */
+    bool shadowed;              /* as in history_item, for the snapshot that is being added */
 };
 
 /* Blocks are written only under a write lease, and each lease after a snapshot has a new epoch (PROTOCOL 13.10). */
@@ -34,7 +35,7 @@ static int add(struct lister *l, uint64_t ino, struct wire_str name)
 {
     struct inode room;
     const struct inode *in = inode_peek(l->f, ino, &room);
-    struct history_item item = {.part = l->at->part, .has_attr = true};
+    struct history_item item = {.part = l->at->part, .has_attr = true, .shadowed = l->shadowed};
     char *copy;
 
     if (!in)
@@ -135,7 +136,7 @@ static int list_snapshots(struct lister *l)
         return 1;
     v = visible_new(l->f, l->req->ino);
     budget = work_budget();
-    while (r == 0 && l->res->items.n < PAGE_ITEMS && (s = visible_next(v, &budget, &cursor))) {
+    while (r == 0 && l->res->items.n < PAGE_ITEMS && (s = visible_next(v, &budget, &cursor, &l->shadowed))) {
         const uint64_t view = view_ino(s->slot, l->req->ino);
 
         if (fsm_inode_get(l->f, view)) /* Most snapshots do not show the shares below them. */

@@ -558,7 +558,7 @@ static void list_items(struct fsm *f, uint64_t dir, uint32_t *cursor, struct sna
     const struct work_budget budget = work_budget();
     const struct snapshot *s;
 
-    while (res->items.n < SNAPSHOT_LIST_MAX && (s = visible_next(v, &budget, cursor))) {
+    while (res->items.n < SNAPSHOT_LIST_MAX && (s = visible_next(v, &budget, cursor, NULL))) {
         const struct fate *fate = &fates[snapshot_from(f->past, s->k)];
 
         if (s->scheduled && !fate->known)

@@ -245,30 +245,32 @@ void visible_free(struct visible *v)
     free(v);
 }
 
-static bool is_shown(struct visible *v, const struct candidate *c)
+/* Returns whether a nearer snapshot of the same name contains the directory too. */
+static bool is_shadowed(struct visible *v, const struct candidate *c)
 {
-    if (!c->snapshot->name_len || !has_dir(v, c))
-        return false;
     if (!v->by_name)
-        return true;
+        return false;
     for (uint32_t at = LOWER_BOUND(i, v->n, name_order(&v->by_name[i], c) < 0); v->by_name[at].source != c->source; at++) {
         if (has_dir(v, &v->by_name[at]) || v->paused)
-            return false;
+            return true;
     }
-    return true;
+    return false;
 }
 
-const struct snapshot *visible_next(struct visible *v, const struct work_budget *budget, uint32_t *cursor)
+const struct snapshot *visible_next(struct visible *v, const struct work_budget *budget, uint32_t *cursor, bool *out_shadowed)
 {
     v->budget = budget;
     for (uint32_t at = LOWER_BOUND(i, v->n, v->by_number[i].snapshot->k <= *cursor); at < v->n && work_left(budget); at++) {
-        bool shown = is_shown(v, &v->by_number[at]);
+        const struct candidate *c = &v->by_number[at];
+        const bool contains = c->snapshot->name_len && has_dir(v, c), shadowed = contains && is_shadowed(v, c);
 
         if (v->paused)
             break;
-        *cursor = v->by_number[at].snapshot->k;
-        if (shown)
-            return v->by_number[at].snapshot;
+        *cursor = c->snapshot->k;
+        if (out_shadowed)
+            *out_shadowed = shadowed;
+        if (contains && (!shadowed || out_shadowed))
+            return c->snapshot;
     }
     return NULL;
 }
@@ -391,7 +393,7 @@ int view_list_readdir(struct fsm *f, struct listing *l, struct wire_arena *a, st
         return -TC_E_LIMIT;
     v = visible_new(f, dir->ino);
     budget = work_budget();
-    while (r == 0 && ret->entries.n < l->max && (s = visible_next(v, &budget, &cursor)))
+    while (r == 0 && ret->entries.n < l->max && (s = visible_next(v, &budget, &cursor, NULL)))
         r = entry_add(f, l, s, a, ret);
     ret->eof = visible_ended(v, cursor);
     l->cookie = cursor ? FSM_COOKIE_MIN + cursor : l->cookie;

@@ -179,6 +179,9 @@ void locations_forget(struct past *p);
 /* Prepares to list the snapshots that appear in the `.snapshots` of @dir. The result is valid until the next log entry. */
 struct visible *visible_new(struct fsm *f, uint64_t dir);
 void visible_free(struct visible *v);
-/* Returns the next of them above the number *@cursor, which it advances, or NULL if the list or the budget has ended. */
-const struct snapshot *visible_next(struct visible *v, const struct work_budget *budget, uint32_t *cursor);
+/*
+ * Returns the next of them above the number *@cursor, which it advances, or NULL if the list or the budget has ended. With @out_shadowed,
+ * it also returns those that a nearer snapshot of the same name hides.
+ */
+const struct snapshot *visible_next(struct visible *v, const struct work_budget *budget, uint32_t *cursor, bool *out_shadowed);
 bool visible_ended(const struct visible *v, uint32_t cursor);

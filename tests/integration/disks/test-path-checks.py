@@ -144,6 +144,24 @@ def history(c, mount):
 
 
 @suite.case
+def shadowed(c, mount):
+    """A nearer snapshot has the same name, and the path of the directory has changed since the farther one was taken."""
+    home = mount / 'shadows'
+    top = home / 'renamed'
+    c.tercet('trash', 'keep', str(mount), 'off')
+    (home / 'top').mkdir(parents=True)
+    snapshot(home / 'top', 'daily')
+    ino = put(home / 'top/file')
+    snapshot(home, 'daily')
+    (home / 'top/file').unlink()
+    both_find(c, home / 'top', {(home / '.snapshots/daily/top/file', 'snapshot'): ino})
+    (home / 'top').rename(top)
+    both_find(c, top, {(top / '.snapshots/daily (shadowed)/file', 'snapshot'): ino})
+    c.tercet('trash', 'keep', str(mount), '1d')
+    print('ok: a shadowed snapshot')
+
+
+@suite.case
 def shared(c, mount):
     """Chunks that snapshots and clones share are read once, and listings continue after their first page."""
     top = mount / 'shared'
@@ -394,7 +412,7 @@ def main():
             old_leader(c, top)
             fragments(c, top, False)
             return
-        for case in history, shared, versions, share, names, deleted_chunk_file, journal:
+        for case in history, shadowed, shared, versions, share, names, deleted_chunk_file, journal:
             case(c, top)
         if root:
             obstacles(c, top)
