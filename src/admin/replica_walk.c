@@ -67,7 +67,7 @@ static bool read_replicas(struct replica_walk *c, const struct data_layer *y, bo
     uint64_t ids[PG_VOTERS_MAX], index = c->at, pg = map_pg_of(d->map, y->ino, c->at);
     struct read_item item = {.pg = pg, .pg_epoch = d->map->pgs[pg].epoch, .ino = y->ino, .index = c->at, .count = DATA_CHUNK_BLOCKS,
                              .data = data, .below = y->below, .stubs = true};
-    const struct read_req read = {.barrier = d->map->epoch, .items = {&item, 1}};
+    const struct read_req read = {.barrier = d->map->epoch, .items = {&item, 1}, .from_disk = data};
     const struct rpc_request req = {.type = MSG_READ, .cluster = d->tag, .body = &read, .stores = ids,
                                     .timeout_ms = data ? READ_TIMEOUT_MS : DATA_TIMEOUT_MS};
     const struct scrub_req report = {.action = SCRUB_REPORT, .ino = y->ino, .indexes = {&index, 1}};

@@ -175,6 +175,7 @@ struct verify {
     struct replica_walk c; /* the walk that feeds it */
     uint64_t blocks;       /* the number of blocks whose newest version holds data or is marked as zeros */
     uint64_t read;         /* the number of replicas of data blocks that were read and checked */
+    uint64_t from_memory;  /* the number of those whose node has not confirmed that they came from its disk */
     /*
      * These count block replicas that are corrupt, that are outdated, and that differ under the same version; chunk replicas that could not
      * be read; and cases in which a block's newest version has no intact replica.

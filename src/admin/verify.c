@@ -162,9 +162,22 @@ static void compare_block(struct verify *v, uint32_t index, uint32_t b, const st
     v->lost += !best || v->fate[b] == FATE_STRIPE_LOST;
 }
 
+/* A node counts the blocks of the whole chunk, so the result can include some that are not part of the file. */
+static uint64_t blocks_from_memory(const struct chunk_replicas *k)
+{
+    uint64_t n = 0;
+
+    for (const struct replica_version *x = k->versions; x < k->versions + k->n; x++) {
+        if (x->status == 0)
+            n += x->blocks - x->stubs - MIN(x->blocks - x->stubs, (uint64_t)x->res.items.items[0].from_disk);
+    }
+    return n;
+}
+
 static void on_chunk(struct replica_walk *copies, const struct chunk_replicas *k)
 {
     struct verify *v = container_of(copies, struct verify, c);
+    const uint64_t read_before = v->read;
     struct copy *c;
 
     if (v->chunk != k->index)
@@ -197,6 +210,7 @@ static void on_chunk(struct replica_walk *copies, const struct chunk_replicas *k
             mask_block(&c[i], b, start, k->layer);
         compare_block(v, k->index, b, c, k);
     }
+    v->from_memory += MIN(blocks_from_memory(k), v->read - read_before);
     free(c);
 }
 
@@ -219,6 +233,7 @@ json_t *verify_json(const struct verify *v, const char *name)
                     "copies_read", (json_int_t)v->read, "damaged", (json_int_t)v->damaged, "behind", (json_int_t)v->behind, "clash",
                     (json_int_t)v->clash, "unanswered", (json_int_t)v->unanswered, "lost", (json_int_t)v->lost, "problems",
                     status_write_list(verify_problem_schema(), v->problems.items, v->problems.n));
+    json_object_set_new(doc, "copies_from_memory", json_integer((json_int_t)v->from_memory));
     return stripe_walk_json(&v->c, doc);
 }
 

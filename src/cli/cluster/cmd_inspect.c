@@ -250,7 +250,7 @@ struct path_verify {
     json_t *named;     /* the result for the argument, if that is a file */
     json_t *bad_files; /* the results for the first of the others that have a problem */
     bool named_is_bad;
-    uint64_t n_bad, chunks, blocks_read, stripes;
+    uint64_t n_bad, chunks, blocks_read, from_memory, stripes;
 };
 
 static void report_file(struct path_verify *p, const struct found_file *file, const struct verify *v)
@@ -295,13 +295,14 @@ static bool verify_file(struct path_walk *w, const struct found_file *file)
         report_file(p, file, &v);
         p->n_bad += !verify_ok(&v);
         p->blocks_read += v.read;
+        p->from_memory += v.from_memory;
         p->stripes += v.c.storage.stripes.n;
     }
     replica_walk_fini(&v.c);
     return exists;
 }
 
-/* The released keys describe the live file, except that `alike` agrees with the exit status. */
+/* The released keys describe the live file, except that `alike` agrees with the exit status. The newer keys cover the path. */
 static void print_total(struct path_verify *p, const char *path, bool ok)
 {
     const uint64_t files = p->walk.files[PLACE_LIVE];
@@ -309,6 +310,7 @@ static void print_total(struct path_verify *p, const char *path, bool ok)
     if (p->walk.c->json) {
         json_t *doc = p->named ? p->named : json_pack("{s:o, s:I}", "file", json_name(path), "copies_read", (json_int_t)p->blocks_read);
 
+        json_object_set_new(doc, "copies_from_memory", json_integer((json_int_t)p->from_memory));
         json_object_set_new(doc, "alike", json_boolean(ok));
         json_object_set_new(doc, "bad_files_count", json_integer((json_int_t)(p->n_bad - p->named_is_bad)));
         json_object_set(doc, "bad_files", p->bad_files);
@@ -319,6 +321,9 @@ static void print_total(struct path_verify *p, const char *path, bool ok)
     if (p->walk.is_dir)
         printf("Verified %" PRIu64 " file%s (%" PRIu64 " block replica%s and %" PRIu64 " stripe%s)\n", files, plural(files), p->blocks_read,
                plural(p->blocks_read), p->stripes, plural(p->stripes));
+    if (p->from_memory)
+        printf("The storage nodes served %" PRIu64 " block replica%s from memory; tercet scrub PATH also checks their journals\n",
+               p->from_memory, plural(p->from_memory));
     path_walk_print(&p->walk);
     if (p->n_bad > p->named_is_bad)
         printf("PROBLEMS in %" PRIu64 " file%s; --json has the details. Data that files share is listed once.\n", p->n_bad,

@@ -1657,6 +1657,7 @@ WIRE_DECLARE(read_item, READ_ITEM)
     F(u32, incarnation, 2, false)                                                              \
     F(u64, barrier, 3, true)                                                                   \
     L(read_item, items, 4, true)                                                               \
+    F(boolean, from_disk, 5, false) /* The node bypasses its page cache. Older nodes ignore this. */ \
     F(u64, store, 20, false)
 WIRE_DECLARE(read_req, READ_REQ)
 
@@ -1683,7 +1684,8 @@ WIRE_DECLARE(version_run, VERSION_RUN)
     F(u64, mtime, 7, false)                                                                    \
     F(u64, pg_epoch, 8, false) /* STALE_EPOCH: the PG's epoch here */                          \
     F(u32, older, 9, false)    /* asked again below this the store has more, hidden under these versions; 0: nothing */ \
-    F(u64, holder, 10, false)  /* the node to which a client sends STRIPE_READ for the stubs */
+    F(u64, holder, 10, false)  /* the node to which a client sends STRIPE_READ for the stubs */ \
+    F(u32, from_disk, 11, false) /* for such a request, the blocks that came from chunk files; the others came from memory */
 WIRE_DECLARE(read_result, READ_RESULT)
 
 #define READ_RES(F, S, L)                                                                      \

@@ -74,6 +74,8 @@ const verified = v => h('ul', null,
   v.alike ? item('ok', `Verified: all replicas ${v.storage?.stripes.length ? 'and fragments ' : ''}match ` +
     `(${plural(v.copies_read, 'block')} read)`)
     : item('warning', 'Verification found problems'),
+  v.copies_from_memory > 0 &&
+    item('info', `The storage nodes served ${plural(v.copies_from_memory, 'block')} from memory; a scrub also checks their journals`),
   v.left_out.map(x => item('info', `Not checked: ${x.reason}`)),
   v.storage && stripeProblems(v.storage),
   v.problems.slice(0, 20).map(p => h('li', {class: 'soft'}, `Storage node ${p.node}, chunk ${p.chunk}, block ${p.block}: ${p.what}`)));

@@ -156,6 +156,7 @@ interface ExplainedFile {
 }
 interface VerifiedFile {
   alike: boolean, copies_read: number, problems: {node: number, chunk: number, block: number, what: string}[], storage?: FileStorage,
+  copies_from_memory: number,
   left_out: {path: string, code: string, reason: string}[],
 }
 

@@ -401,6 +401,7 @@ static bool start_part(struct chunk_read_op *op, struct chunk_read *rd, const st
     fr->chunk = c;
     fr->file = c->file;
     damaged = gather(cs, rd, of, op->payload->data + rd->payload_off, fr);
+    rd->from_files += blocks_in_file(fr);
     if (damaged || rd->status < 0 || !fr->n || (!op->from_disk && read_nowait(rd, c, fr))) {
         free(fr);
         if (of != c)
@@ -541,6 +542,7 @@ static void op_run(struct chunk_read_op *op)
     }
     for (uint32_t i = 0; i < op->n; i++) {
         op->items[i].payload_off = (uint32_t)(blocks * BLOCK_SIZE);
+        op->items[i].from_files = 0;
         blocks += op->items[i].data ? op->items[i].n_data : 0;
     }
     if (recheck(op))

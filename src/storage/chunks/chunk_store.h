@@ -133,6 +133,7 @@ struct chunk_read {
     /* result, valid until chunk_read_op_fini() */
     int status;
     uint32_t older; /* read again below this for what is hidden under these versions here; 0: nothing is */
+    uint32_t from_files; /* the blocks that were read from chunk files, and not from the journal's copy in memory */
     struct chunk_block *blocks; /* count of them */
     struct chunk_pair pair;
     /* the store's own */

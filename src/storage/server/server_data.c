@@ -281,6 +281,7 @@ static bool read_fill(struct request *q, const struct chunk_read *rd, struct rea
     res->size = rd->pair.size;
     res->mtime = rd->pair.mtime;
     res->older = rd->older;
+    res->from_disk = q->u.read.from_disk ? rd->from_files : 0;
     return true;
 }
 
@@ -403,7 +404,7 @@ static void handle_read(struct request *q)
     if (!req->session && blocks && !request_turn(q))
         return;
     q->results = results;
-    q->op.read = (struct chunk_read_op){.items = q->items, .n = k, .from_disk = q->type == MSG_VERIFY, .done = read_done};
+    q->op.read = (struct chunk_read_op){.items = q->items, .n = k, .from_disk = req->from_disk || q->type == MSG_VERIFY, .done = read_done};
     chunk_store_read(s->cs, &q->op.read);
 }
 
