@@ -81,6 +81,15 @@ const struct status_node *storage_query_node(const struct storage_query *d, uint
     return NULL;
 }
 
+bool storage_query_checks_partly(const struct storage_query *d)
+{
+    STATUS_FOREACH(n, storage_query_leader(d)->stores) {
+        if (n->version && strverscmp(n->version, "0.5.0") < 0 && !storage_query_is_down(d, n->store))
+            return true;
+    }
+    return false;
+}
+
 bool storage_query_is_down(const struct storage_query *d, uint64_t store)
 {
     const struct status_node *n = storage_query_node(d, store);

@@ -65,6 +65,9 @@ const struct status_node *storage_query_node(const struct storage_query *d, uint
 bool storage_query_is_down(const struct storage_query *d, uint64_t store);
 /* The IDs of all such nodes. The list belongs to the fiber. */
 struct wire_u64s storage_query_down(const struct storage_query *d);
+/* Returns true if a node that is up runs a release that does not make all the checks of PROTOCOL 13.24. */
+bool storage_query_checks_partly(const struct storage_query *d);
+#define PARTLY_CHECKED_TEXT "what only a full tercet scrub reads on storage nodes older than 0.5.0, such as journals and fragment trailers"
 /* Returns true if this host has found the node to be unreachable. */
 bool storage_query_is_unreachable(const struct storage_query *d, uint64_t store);
 /* Fills @ret with the nodes in the map that hold the replicas of @pg, sorted by node number, and returns their count. */

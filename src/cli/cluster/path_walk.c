@@ -268,6 +268,8 @@ int path_walk_run(struct path_walk *w, const char *path)
     if (!w->no_history && !ino_is_view(top.data.ino))
         walk_history(w, path);
     w->history.snapdir = NULL;
+    if (storage_query_checks_partly(&c->query)) /* As with an older leader, this is no failure. */
+        leave_out(w, path, failure_name(FAIL_TOO_OLD), PARTLY_CHECKED_TEXT);
     progress_end();
     return 0;
 }

@@ -70,13 +70,16 @@ static int explain(struct job *job, const struct data_file *file, const char *na
  * Adds the keys with which `tercet verify` names what it has left out (PROTOCOL 13.24). A path's history can have other users' files, and
  * the leader lists it without regard to permissions, so the gateway does not check it.
  */
-static json_t *add_left_out(json_t *doc, const struct data_file *file, const char *name)
+static json_t *add_left_out(json_t *doc, const struct replica_walk *c, const char *name)
 {
     json_t *list = json_array();
 
-    if (!ino_is_view(file->ino))
+    if (!ino_is_view(c->file.ino))
         json_array_append_new(list, json_pack("{s:o, s:s, s:s}", "path", json_name(name), "code", failure_name(FAIL_REFUSED), "reason",
                                               "its snapshots, trash and versions, which only tercet verify on a mount checks"));
+    if (storage_query_checks_partly(&c->d))
+        json_array_append_new(list, json_pack("{s:o, s:s, s:s}", "path", json_name(name), "code", failure_name(FAIL_TOO_OLD), "reason",
+                                              PARTLY_CHECKED_TEXT));
     json_object_set_new(doc, "left_out_count", json_integer((json_int_t)json_array_size(list)));
     json_object_set_new(doc, "left_out", list);
     return doc;
@@ -96,7 +99,7 @@ static int verify(struct job *job, const struct data_file *file, const char *nam
     status = walk(job, &v.c);
     job->g->verifying--;
     if (status == 0)
-        status = job_result(job, 200, add_left_out(verify_json(&v, name), file, name));
+        status = job_result(job, 200, add_left_out(verify_json(&v, name), &v.c, name));
     replica_walk_fini(&v.c);
     return status;
 }

@@ -282,13 +282,15 @@ def fragments(c, mount, has_history):
 
 
 @suite.case
-def old_leader(c, mount):
+def old_servers(c, mount):
     put(mount / 'old/file')
     wait_until('all replicas', lambda: c.tercet('verify', str(mount / 'old')))
     for command in COMMANDS:
-        assert [x['code'] for x in ask(c, 0, command, mount / 'old')['left_out']] == ['version_mismatch']
-        assert 'NOT CHECKED: its snapshots, trash and versions' in c.tercet(command, str(mount / 'old/file')).stdout
-    print('ok: a leader of the previous release')
+        assert [x['code'] for x in ask(c, 0, command, mount / 'old')['left_out']] == 2 * ['version_mismatch']
+        text = c.tercet(command, str(mount / 'old/file')).stdout
+        assert 'NOT CHECKED: its snapshots, trash and versions' in text and 'on storage nodes older than 0.5.0' in text, text
+    assert ask(c, 0, 'verify', mount / 'old')['copies_from_memory'] == 3 * 64
+    print('ok: servers of the previous release')
 
 
 @suite.case
@@ -413,7 +415,7 @@ def main():
         c.wait_healthy()
         top = Path(mount.mount().path)
         if previous:
-            old_leader(c, top)
+            old_servers(c, top)
             fragments(c, top, False)
             return
         for case in history, shadowed, shared, versions, share, names, deleted_chunk_file, journal:
