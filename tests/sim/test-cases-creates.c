@@ -315,6 +315,46 @@ START_TEST(credit_of_a_dead_client)
 }
 END_TEST
 
+static void change_modes(struct actor *a)
+{
+    struct worker *w = a->arg;
+
+    ck_assert(actor_ready(a));
+    for (unsigned i = 0; i < MUTATION_WINDOW; i++)
+        ck_assert_int_eq(a_chmod(a, tc_client_root(a->cl->tc), i % 2 ? 0755 : 0775), 0);
+    w->done = true;
+}
+
+static void put_until_killed(struct actor *a)
+{
+    while (actor_ready(a) && put(a, a->arg, 0) == 0)
+        ;
+}
+
+/* A create waits for the credit of a dead client, so the outcome that the next process gets for it is LEASE_CONFLICT. */
+START_TEST(takeover_of_a_refused_create)
+{
+    static struct play p;
+    struct client *cl;
+
+    play_start(&p, 0, 1100);
+    cl = &p.s.c->clients[1];
+    client_kill(cl);
+    ck_assert_int_eq(takeover_mem_open(-1, &cl->keep), 0);
+    client_boot(cl);
+    perform(&p, 0, make_own);
+    perform(&p, 1, make_own);
+    client_kill(&p.s.c->clients[0]);
+    start(&p, 1, put_until_killed);
+    run(&p, 2000);
+    p.s.holds[0] = (struct hold){MSG_MAKE, WIRE_REPLY, cl->node, UINT64_MAX, 100};
+    run(&p, 500);
+    client_kill(cl);
+    client_boot(cl);
+    perform(&p, 1, change_modes);
+}
+END_TEST
+
 static void put_bytes_until_refused(struct actor *a)
 {
     struct worker *w = a->arg;
@@ -670,6 +710,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {creates_are_batched,          not_below_the_level, to_the_last_file, credit_of_a_dead_client,
+                                  takeover_of_a_refused_create,
                                   to_the_last_byte,             lowering_the_limit,  through_faults,   shared_directory,
                                   moves_and_links_into_a_quota, small_files_share_requests,
                                   turns_are_cheap_and_fair,     turns_are_coherent,  no_turns_below_the_level,

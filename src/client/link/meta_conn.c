@@ -567,6 +567,10 @@ static void on_reply(struct meta_member_port *m, const struct wire_header *h, st
         }
     }
     if ((status == -TC_E_LEASE_CONFLICT || needless) && r->mutation && r->seq && r->session == l->session) {
+        if (resume_is_resolving(r)) { /* It asked only about this seq, and nothing would finish another. */
+            rpc_finish(r, -TC_E_LEASE_CONFLICT, NULL);
+            return;
+        }
         seq_finished(l, r->seq); /* an entry: this seq has had its answer; the next one is given when it is sent again */
         r->seq = 0;
         rpc_renew(r);

@@ -337,7 +337,7 @@ static void decided(struct rpc *q, int status, const void *res)
         fate_of(l, d);
         return;
     }
-    d->known = status != 0 || !is_nothing(l, status, *body);
+    d->known = status == 0 ? !is_nothing(l, status, *body) : status != -TC_E_LEASE_CONFLICT; /* After that, it must be sent again. */
     d->status = status;
     if (d->known && status == 0)
         d->body = buf_copy(body->data, (uint32_t)body->len);
