@@ -104,7 +104,7 @@ static struct survival best_case(const struct meta_status *leader, const struct 
     for (size_t i = 0; i < leader->nodes.n; i++) {
         const struct status_node *n = &leader->nodes.items[i];
         const bool leaves = d->leaves(n, d->arg), stays = at_once ? remains(n, d, "") : !leaves && n->admin != ADMIN_DRAIN;
-        const bool holds = (!table && n->chunks) || is_member(leader, n, l, table);
+        const bool holds = table ? is_member(leader, n, l, table) : leaves && (n->chunks || is_member(leader, n, l, NULL));
 
         if ((stays || (leaves && change != DEPARTED)) && (fits(n, l->disks) || holds))
             labels[count++] = labels[i];

@@ -76,6 +76,13 @@ static bool holds_nothing(uint32_t node)
     return !n->pgs && !n->coming;
 }
 
+static bool has_replica_groups(uint32_t node)
+{
+    const struct status_node *n = status_find_node(leader_status(), node);
+
+    return n->pgs > n->holder_groups;
+}
+
 /* ---- The command `tercet node` ---- */
 
 struct node_request {
@@ -363,6 +370,22 @@ START_TEST(removal_that_releases_former_replicas_needs_a_confirmation)
 }
 END_TEST
 
+/* Node 8 becomes the only SSD of its zone. Node 2 beside it still has a former replica, but is about to delete that. */
+START_TEST(node_of_another_kind_excuses_no_drain)
+{
+    scene.zones = 3;
+    archive = stripes_start((struct stripes_setup){.k = 2, .m = 1, .spares = 2, .separate = true, .manual = true});
+    ino = file_create("file", BLOCKS);
+    set_kind(7, DISK_SSD);
+    set_kind(8, DISK_SSD);
+    set_kind(2, DISK_HDD);
+    AWAIT(!has_replica_groups(2));
+    ck_assert_uint_eq(chunks_on(2), 1);
+    run(NODE_DRAIN, 8, NOTHING, "replicated data would survive the loss of 1 zone instead of 2");
+    run(NODE_DRAIN, 7, NOTHING, NULL);
+}
+END_TEST
+
 /* Every node is a machine of its own, so the crowded zone says nothing about machines and disks. */
 START_TEST(acceptance_gives_up_only_what_is_lacking)
 {
@@ -397,7 +420,7 @@ int main(void)
         promise_grows_with_the_cluster,
         former_replica_of_another_kind_stays, status_explains_a_drain_that_keeps_former_replicas,
         drain_of_former_replicas_needs_a_confirmation, removal_that_releases_former_replicas_needs_a_confirmation,
-        acceptance_gives_up_only_what_is_lacking, unrecorded_promise_is_kept,
+        node_of_another_kind_excuses_no_drain, acceptance_gives_up_only_what_is_lacking, unrecorded_promise_is_kept,
     };
 
     return cases_run("promises", tests, ARRAY_SIZE(tests));

@@ -27,6 +27,10 @@ static struct departure_cost cost_of_departure(struct meta_server *s, const stru
     bool *members = placement_members(&t);
 
     count_table_pass(t.pg_count, t.n);
+    for (uint32_t i = 0; !l && i < t.n_stores; i++) { /* The promise falls by itself once a node of another kind is empty. */
+        if (stores[i].foreign && &stores[i] != node)
+            members[i] = stores[i].stocked = false;
+    }
     cost.owed = placement_best(&t, seats, members, node->role == PLACEMENT_OUT && !node->lost && !node->foreign);
     node->role = PLACEMENT_OUT;
     node->lost = node->foreign = false;
