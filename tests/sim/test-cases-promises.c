@@ -213,8 +213,10 @@ START_TEST(operator_accepts_a_crowded_layout)
     struct class_req req = class_command(CLASS_EDIT, "archive", (struct layout_shape){4, 2, DISK_ANY});
 
     crowd_the_layout(false);
+    AWAIT(reports(PROBLEM_CLASS_CROWDED, "that are down"));
     run(NODE_REMOVE, 2, NOTHING, NULL);
     AWAIT(reports(PROBLEM_CLASS_CROWDED, "`tercet class edit archive --survive=0`"));
+    ck_assert(!reports(PROBLEM_CLASS_CROWDED, "that are down"));
     req.accepts = 1;
     OK(cluster_class(scene.c, &req));
     AWAIT(is_sealed(ino));
