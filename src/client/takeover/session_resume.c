@@ -118,12 +118,18 @@ void resume_save_request(struct link *l, const struct rpc *r)
     l->kept->next_seq = l->next_seq;
 }
 
+/* A request that has met another client's lease has had no effect, and must be sent again. */
+static bool is_outcome(int status)
+{
+    return status != -TC_E_LEASE_CONFLICT;
+}
+
 /* Saves a reply. @session and @seq are those under which the request was sent. */
 static void reply_keep(struct link *l, uint64_t session, uint64_t seq, uint64_t behalf, uint16_t type, int status, struct slice body)
 {
     struct kept_reply *k;
 
-    if (!ns_op_has(type, NS_KEEPS_REPLY) || !takeover_mem_find(l->keep, behalf, RECORD_REQUEST))
+    if (!is_outcome(status) || !ns_op_has(type, NS_KEEPS_REPLY) || !takeover_mem_find(l->keep, behalf, RECORD_REQUEST))
         return;
     k = takeover_mem_alloc(l->keep, sizeof(*k) + body.len);
     if (!k)
@@ -307,7 +313,7 @@ static void fate_told(struct rpc *f, int status, const void *res)
     struct request_outcome *d = f->arg;
     const struct fate_res *fate = res;
 
-    if (status == 0 && fate->items.n == 1 && fate->items.items[0].known) {
+    if (status == 0 && fate->items.n == 1 && fate->items.items[0].known && is_outcome(tc_error_from_wire(fate->items.items[0].status))) {
         struct slice body = slice_of(fate->items.items[0].body.p, fate->items.items[0].body.n);
 
         d->known = true;
@@ -337,7 +343,7 @@ static void decided(struct rpc *q, int status, const void *res)
         fate_of(l, d);
         return;
     }
-    d->known = status == 0 ? !is_nothing(l, status, *body) : status != -TC_E_LEASE_CONFLICT; /* After that, it must be sent again. */
+    d->known = status == 0 ? !is_nothing(l, status, *body) : is_outcome(status);
     d->status = status;
     if (d->known && status == 0)
         d->body = buf_copy(body->data, (uint32_t)body->len);
