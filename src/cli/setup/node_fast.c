@@ -118,40 +118,62 @@ static struct medium medium_of(const char *path)
 }
 
 /* Like the leader (PROTOCOL 6.14), this also counts the partitions and volumes of one disk. */
-static bool fail_together(const char *path, const char *other)
+static bool fails_with(const struct medium *a, const char *path)
 {
-    struct medium a = medium_of(path), b = medium_of(other);
-    bool together = a.filesystem == b.filesystem;
+    struct medium b = medium_of(path);
+    bool together = a->filesystem == b.filesystem;
 
-    for (size_t i = 0; i < a.stack.n_disks; i++) {
+    for (size_t i = 0; i < a->stack.n_disks; i++) {
         for (size_t k = 0; k < b.stack.n_disks; k++)
-            together = together || strcmp(a.stack.disks[i], b.stack.disks[k]) == 0;
+            together = together || strcmp(a->stack.disks[i], b.stack.disks[k]) == 0;
     }
-    block_stack_fini(&a.stack);
     block_stack_fini(&b.stack);
     return together;
 }
 
-/* Whether the node will keep files on the new fast device. */
-static bool will_share(const struct status_node *n, const void *arg)
-{
-    const struct move *m = arg;
-    const struct config_node *other = config_storage(m->config, n->node);
+/* The numbers of the nodes that will keep files on the new fast device, starting with the one that moves. */
+struct sharers {
+    uint32_t *nodes, n;
+};
 
-    if (!other || !setup_endpoint_here(other->endpoint))
-        return false;
-    return other == m->node || fail_together(m->s->fast, other->data) || (other->fast && fail_together(m->s->fast, other->fast));
+static struct sharers find_sharers(const struct move *m)
+{
+    struct sharers s = {tc_calloc(m->config->n_storages + 1, sizeof(*s.nodes)), 0};
+    struct medium target = medium_of(m->s->fast);
+
+    s.nodes[s.n++] = m->node->id;
+    for (const struct config_node *x = m->config->storages; x < m->config->storages + m->config->n_storages; x++) {
+        if (x != m->node && setup_endpoint_here(x->endpoint) && (fails_with(&target, x->data) || (x->fast && fails_with(&target, x->fast))))
+            s.nodes[s.n++] = x->id;
+    }
+    block_stack_fini(&target.stack);
+    return s;
+}
+
+static bool will_share(const struct status_node *n, const void *sharers)
+{
+    const struct sharers *s = sharers;
+
+    for (uint32_t i = 0; i < s->n; i++) {
+        if (s->nodes[i] == n->node)
+            return true;
+    }
+    return false;
 }
 
 static int check_promises(const struct move *m)
 {
-    const struct departure sharing = {.leaves = will_share, .arg = m, .accepts = m->asked->accepts};
+    struct sharers s = m->s->fast[0] ? find_sharers(m) : (struct sharers){0};
+    const struct departure sharing = {.leaves = will_share, .arg = &s, .accepts = m->asked->accepts};
     struct meta_status leader = {0};
-    struct weakening w = {0};
+    const bool judged = s.n > 1 && leader_fetch(m->s->f, m->members, NULL, &leader);
+    const struct weakening w = judged ? class_weakening_by_device(&leader, &sharing) : (struct weakening){0};
 
-    if (m->s->fast[0] && leader_fetch(m->s->f, m->members, NULL, &leader))
-        w = class_weakening_by_device(&leader, &sharing);
     status_fini(&leader);
+    free(s.nodes);
+    if (s.n > 1 && !judged && m->asked->accepts != 1)
+        return cli_fail(m->s->cli, FAIL_NO_LEADER, "storage nodes that share a device fail together, and no metadata leader can say "
+                        "whether that is safe" UNCHANGED ". Start the metadata servers, or add --survive=0 to accept any result");
     if (!w.text)
         return 0;
     return cli_fail(m->s->cli, FAIL_REFUSED, "storage nodes that share a device fail together, so %s" UNCHANGED ". Use another device, or "

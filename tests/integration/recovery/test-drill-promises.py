@@ -90,6 +90,13 @@ def fast() -> None:
         d.wait_healthy('m1')
         for arguments in '/srv/ssd1', '/srv/ssd2', '/srv/ssd2 --force', '/srv/ssd2 --survive=2':
             refuses(m3, 'tercet node fast 6 ' + arguments, '1 disk instead of 2')
+        for n in 1, 2:
+            d[f'm{n}'].sh(f'systemctl stop tercet-meta@{n}')
+        wait_until('no leader', lambda: 'no metadata leader' in m3.attempt('tercet node fast 6 /srv/ssd2 --force')[1])
+        refuses(m3, 'tercet node fast 6 /srv/ssd2 --force', 'no metadata leader')
+        for n in 1, 2:
+            d[f'm{n}'].sh(f'systemctl start tercet-meta@{n}')
+        d.wait_healthy('m1')
 
         m3.sh('mkdir /srv/ssd3')
         m3.mount_disk(at='/srv/ssd3')
