@@ -338,7 +338,7 @@ enum restore_refusal restore_run(struct restorer *r, const struct restore_point 
     plan = restore_plan(&state, &(struct nodes_answer){newest, true, has_map, r});
     cluster_log(c, "operator: %s, refusal=%d placement=%d", p->behind ? "recover" : "load", plan.refusal, plan.placement);
     if (plan.refusal == RESTORE_ALLOWED) {
-        struct buf *map = restore_map_encode(newest, plan.placement);
+        struct buf *map = restore_map_encode(newest, &plan);
 
         c->restores++;
         (p->behind ? recover : load)(r, p, map);

@@ -421,6 +421,40 @@ START_TEST(slow_load)
 }
 END_TEST
 
+/*
+ * The only node that answers has missed the previous restore, under which the others have stored a file. With @on_peers, that restore had
+ * too few nodes as well, but the node has seen its map on the others.
+ */
+static void check_missed_restore(bool on_peers)
+{
+    struct story t;
+
+    start(&t, false, 3);
+    mark(&t);
+    sim_node_pause(t.s.c->stores[0].node, true);
+    restore_disaster(t.restorer, &t.point);
+    sim_node_pause(t.s.c->stores[1].node, on_peers);
+    ck_assert_int_eq(restore_run(t.restorer, &t.point, PLACEMENT_AUTO), RESTORE_ALLOWED);
+    sim_node_pause(t.s.c->stores[1].node, false);
+    restore_redundancy(t.restorer);
+    t.name = "between";
+    ck_assert_int_eq(run(&t, 0, put), 0);
+    restore_disaster(t.restorer, &t.point);
+    sim_node_pause(t.s.c->stores[0].node, !on_peers);
+    scene_run(&t.s, 10000);
+    for (unsigned i = 0; i < 3; i++)
+        sim_node_pause(t.s.c->stores[i].node, i > 0);
+    ck_assert_int_eq(restore_run(t.restorer, &t.point, PLACEMENT_AUTO), RESTORE_ALLOWED);
+    for (unsigned i = 1; i < 3; i++)
+        sim_node_pause(t.s.c->stores[i].node, false);
+    restore_redundancy(t.restorer);
+    t.name = "after";
+    t.fill = 'b';
+    ck_assert_int_eq(run(&t, 1, put), 0); /* The oracle fails if a session, inode number or epoch is issued again. */
+    ck_assert_int_eq(run(&t, 0, count), LEN);
+}
+BOTH_WAYS(restore_that_only_silent_nodes_know, check_missed_restore)
+
 /* ---- snapshots (17.5) ---- */
 
 static void snapshots_start(struct story *t, bool recover)
@@ -628,6 +662,7 @@ int main(void)
 {
     const TTest *const tests[] = {append_written_back, append_closed, append_replaced, append_partly_buffered, truncate_undone, file_gone,
                                   nothing_lost, open_at_the_time, slow_load, queued_trim_spares_what_is_held,
+                                  restore_that_only_silent_nodes_know,
                                   snapshot_deleted, snapshot_deletion_known_to_one,
                                   journal_outdated, journal_hot, data_has_moved, one_node_of_three};
 

@@ -157,7 +157,7 @@ static void restore(int way)
     struct buf *meta = way & (LOAD | LOAD_SNAPSHOTS) ? load_rows(&req) : NULL, *map;
 
     newest = newest ? newest : map_of(&live);
-    map = restore_map_encode(newest, way & OWN_PLACEMENT ? PLACEMENT_OWN : PLACEMENT_NODES);
+    map = restore_map_encode(newest, &(struct restore_plan){.placement = way & OWN_PLACEMENT ? PLACEMENT_OWN : PLACEMENT_NODES});
     req.step = LOAD_END;
     req.rows = meta ? (struct wire_bin){meta->data, meta->len} : req.rows;
     req.stores_map = (struct wire_bin){map->data, map->len};

@@ -150,7 +150,7 @@ int stores_map_for_restore(const struct cli *cli, struct fiber *f, const struct 
     ask_all(&s, config, o);
     plan = restore_plan(o, &(struct nodes_answer){s.newest, s.n > 0, has_map, &s});
     status = explain(cli, &plan);
-    *ret = restore_map_encode(s.newest, plan.placement);
+    *ret = restore_map_encode(s.newest, &plan);
     if (status == 0 && (*ret)->len > MAP_BYTES_MAX)
         status = cli_failed(cli, "the storage nodes' cluster map is too large to "
                             "import" UNCHANGED "If no data has moved since this metadata was "

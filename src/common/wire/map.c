@@ -140,6 +140,7 @@ int map_apply(struct map *m, const struct cluster_map *msg)
     int64_t rows;
     int r;
 
+    m->reached = MAX(m->reached, msg->reached);
     if (msg->epoch <= m->epoch)
         return 0;
     if (msg->from > m->epoch)

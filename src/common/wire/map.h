@@ -51,6 +51,7 @@ struct map {
     struct snapshot_set snapshots; /* owns its list */
     bool has_snapshots;
     struct classes *classes; /* classes.h; NULL if there has never been a class, and in a client's map */
+    uint64_t reached;        /* the highest cluster_map.reached of the messages that were applied, including outdated ones */
 };
 
 /* When the metadata is restored, the epoch leaps by so much, or a multiple (PROTOCOL 1.10). */
@@ -59,7 +60,7 @@ struct map {
 struct map *map_new(void);
 struct map *map_free(struct map *m);
 /* Apply a whole map or a delta to @m. STALE_MAP: the delta starts above m->epoch (ask for the whole one);
- * an older or equal map changes nothing and is 0. BAD_MESSAGE: inconsistent; @m is unchanged. */
+ * an older or equal map changes only m->reached and is 0. BAD_MESSAGE: inconsistent; @m is unchanged. */
 TC_MUST_CHECK int map_apply(struct map *m, const struct cluster_map *msg);
 /* The whole map as a message; memory from @a, strings borrow from @m. */
 void map_to_msg(const struct map *m, struct wire_arena *a, struct cluster_map *ret_msg);

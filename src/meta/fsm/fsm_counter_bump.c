@@ -38,9 +38,18 @@ struct map *bump_newer_map(struct fsm *f, struct wire_bin stores_map, uint64_t o
     return m;
 }
 
-uint32_t bump_factor(const struct fsm *f, uint64_t own_epoch, const struct map *newer, uint64_t age)
+static uint64_t epoch_reached(struct fsm *f, struct wire_bin stores_map)
 {
-    uint64_t ahead = newer ? newer->epoch - own_epoch : 0;
+    struct cluster_map msg;
+
+    if (fsm_level(f) < LEVEL_POSIX || wire_decode(slice_of(stores_map.p, stores_map.n), &cluster_map_schema, &f->arena, &msg) < 0)
+        return 0;
+    return msg.reached;
+}
+
+uint32_t bump_factor(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch, const struct map *newer, uint64_t age)
+{
+    const uint64_t reached = epoch_reached(f, stores_map), ahead = MAX(reached, newer ? newer->epoch : own_epoch) - own_epoch;
 
     if (fsm_level(f) < LEVEL_RECOVER)
         return 1;
@@ -110,7 +119,7 @@ int op_recover(struct fsm *f, const struct cmd_recover *cmd)
 {
     uint64_t gc_first = f->gc_first, gc_next = f->gc_next;
     struct map *newer = bump_newer_map(f, cmd->stores_map, f->map_epoch);
-    uint32_t times = bump_factor(f, f->map_epoch, newer, cmd->age);
+    uint32_t times = bump_factor(f, cmd->stores_map, f->map_epoch, newer, cmd->age);
 
     events_recovered(f, f->clock + cmd->age);
     generations_recover(f);

@@ -68,12 +68,12 @@ static int load_rows(struct fsm *f, struct wire_bin rows, bool snapshots)
 }
 
 /* Returns how many leaps they made. */
-static uint32_t counters_take(struct fsm *f, const struct fsm *old, const struct map *newer)
+static uint32_t counters_take(struct fsm *f, const struct fsm *old, struct wire_bin stores_map, const struct map *newer)
 {
     uint32_t times;
 
     f->clock = f->now = MAX(f->clock, old->clock + 1);
-    times = bump_factor(f, old->map_epoch, newer, f->clock - old->clock);
+    times = bump_factor(f, stores_map, old->map_epoch, newer, f->clock - old->clock);
     bump_counters(f, old, f->clock - old->clock, times);
     f->shares = old->shares;
     f->n_inodes = old->n_inodes;
@@ -125,7 +125,7 @@ static int load_end(struct fsm *f, const struct load_req *req)
         r = snapshots_load(f);
         generations_recover(f);
     }
-    times = counters_take(f, &old, newer);
+    times = counters_take(f, &old, req->stores_map, newer);
     if (with_snapshots(f, req))
         generation_skip(f);
     inode_cache_drop(f); /* the root that genesis made */

@@ -9,6 +9,8 @@
 #include "common/wire/groups.h"
 #include "common/wire/narrowed_sets.h"
 
+#define UNSEEN_BUMPS 4 /* They pass a restore that only the silent nodes know of, if its state was less than eight days old. */
+
 /* A silent node of @voters, if so many are silent that a write quorum of them could know a newer map; otherwise 0. */
 static uint32_t silent_of(const struct nodes_answer *a, const uint64_t *voters, unsigned n, uint32_t w)
 {
@@ -127,7 +129,7 @@ static bool all_hold_everything(const struct older_state *o, const struct map *m
     return m->pgs && in_map <= m->n && (!o->n_stores || (in_state == in_map && !missing_node(o, m)));
 }
 
-struct restore_plan restore_plan(const struct older_state *o, const struct nodes_answer *a)
+static struct restore_plan choose_placement(const struct older_state *o, const struct nodes_answer *a)
 {
     const struct map *m = a->newest;
     uint32_t silent, missing;
@@ -152,8 +154,18 @@ struct restore_plan restore_plan(const struct older_state *o, const struct nodes
     return (struct restore_plan){.placement = silent ? PLACEMENT_OWN : PLACEMENT_NODES, .node = silent};
 }
 
+struct restore_plan restore_plan(const struct older_state *o, const struct nodes_answer *a)
+{
+    struct restore_plan plan = choose_placement(o, a);
+
+    plan.reached = a->newest->reached;
+    if (silent_node(o, a))
+        plan.reached = MAX(plan.reached, MAX(a->newest->epoch, o->map_epoch)) + UNSEEN_BUMPS * MAP_LEAP;
+    return plan;
+}
+
 /* Without a table, only the map's epoch, its list of snapshots, and its classes with their nodes count. */
-struct buf *restore_map_encode(const struct map *newest, enum placement placement)
+struct buf *restore_map_encode(const struct map *newest, const struct restore_plan *plan)
 {
     struct wire_arena arena = {0};
     struct cluster_map msg;
@@ -164,7 +176,8 @@ struct buf *restore_map_encode(const struct map *newest, enum placement placemen
     map_to_msg(newest, &arena, &msg);
     msg.has_keys = false;
     msg.dead.n = msg.survivors.n = 0;
-    if (placement != PLACEMENT_NODES)
+    msg.reached = plan->reached;
+    if (plan->placement != PLACEMENT_NODES)
         msg.sets.n = msg.pg_set_of.n = msg.pg_epochs.n = 0;
     b = wire_encode(&cluster_map_schema, &msg);
     wire_arena_fini(&arena);

@@ -44,6 +44,7 @@ struct restore_plan {
     enum restore_refusal refusal;
     uint32_t node;            /* If the restore is allowed, this is not 0 when too few nodes have answered to confirm the placement. */
     enum placement placement; /* If it is allowed, this is not AUTO. */
+    uint64_t reached;         /* The silent nodes may have a map with this epoch, whoever has chosen the placement. */
 };
 
 /* What the absence of some nodes means for the holder groups (PROTOCOL 23.6). */
@@ -58,7 +59,7 @@ struct holder_losses {
 struct holder_losses holder_losses(const struct map *m, struct wire_u64s absent);
 struct restore_plan restore_plan(const struct older_state *o, const struct nodes_answer *a);
 /* The stores_map field of the entry, which is empty if no node has a map. The caller drops it. */
-struct buf *restore_map_encode(const struct map *newest, enum placement placement);
+struct buf *restore_map_encode(const struct map *newest, const struct restore_plan *plan);
 /* Does such a field show which snapshots have been deleted (17.5)? */
 bool restore_map_lists_snapshots(const struct buf *stores_map);
 /* Is this row of a dump a live snapshot that has been locked? The lock may have expired (meta/snapshot/fsm_snapshot.c). */

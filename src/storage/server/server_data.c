@@ -467,6 +467,7 @@ static void handle_map_get(struct request *q)
         const struct map view = map_for_sender(q);
 
         map_to_msg(&view, &q->arena, &msg);
+        msg.reached = s->peer_epoch > s->map->epoch ? s->peer_epoch : 0;
         request_reply(q, 0, &cluster_map_schema, &msg, NULL);
     } else {
         request_reply(q, 0, &cluster_map_schema, &same, NULL);

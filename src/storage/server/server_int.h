@@ -208,6 +208,7 @@ struct storage_server {
     bool looking, look_other;
     struct rpc_call lost_call;
     uint64_t lost_at; /* no leader answers: another store is asked then */
+    uint64_t peer_epoch; /* of the newest map that such a node has shown */
     uint32_t lost_store; /* the next one */
     uint64_t last_beat; /* time of the last one answered */
     struct buf *beat_frame; /* the last one sent, for leader_repeat_beat(); NULL: none yet */

@@ -21,6 +21,7 @@ static void on_reply(struct rpc_call *call, const struct rpc_reply *reply)
         !memcmp(m->cluster, s->id.cluster, sizeof(m->cluster))) {
         LOG_INFO("storage", "another storage node has a newer cluster map", "node=%u epoch=%llu have=%llu", s->cfg.node,
                  (unsigned long long)m->epoch, (unsigned long long)s->map->epoch);
+        s->peer_epoch = MAX(s->peer_epoch, m->epoch);
         leader_learn(s, m);
     }
     map_free(m);
