@@ -455,6 +455,30 @@ static void check_missed_restore(bool on_peers)
 }
 BOTH_WAYS(restore_that_only_silent_nodes_know, check_missed_restore)
 
+/* The operator forces the second restore while no node answers. */
+static void check_restore_without_nodes(bool recover)
+{
+    struct story t;
+
+    start(&t, recover, 3);
+    mark(&t);
+    fail_and_restore(&t);
+    t.name = "between";
+    ck_assert_int_eq(run(&t, 0, put), 0);
+    restore_disaster(t.restorer, &t.point);
+    for (unsigned i = 0; i < 3; i++)
+        sim_node_pause(t.s.c->stores[i].node, true);
+    ck_assert_int_eq(restore_run(t.restorer, &t.point, PLACEMENT_OWN), RESTORE_ALLOWED);
+    for (unsigned i = 0; i < 3; i++)
+        sim_node_pause(t.s.c->stores[i].node, false);
+    restore_redundancy(t.restorer);
+    t.name = "after";
+    t.fill = 'b';
+    ck_assert_int_eq(run(&t, 1, put), 0); /* The oracle fails if a session, inode number or epoch is issued again. */
+    ck_assert_int_eq(run(&t, 0, count), LEN);
+}
+BOTH_WAYS(restore_without_nodes, check_restore_without_nodes)
+
 /* ---- snapshots (17.5) ---- */
 
 static void snapshots_start(struct story *t, bool recover)
@@ -662,7 +686,7 @@ int main(void)
 {
     const TTest *const tests[] = {append_written_back, append_closed, append_replaced, append_partly_buffered, truncate_undone, file_gone,
                                   nothing_lost, open_at_the_time, slow_load, queued_trim_spares_what_is_held,
-                                  restore_that_only_silent_nodes_know,
+                                  restore_that_only_silent_nodes_know, restore_without_nodes,
                                   snapshot_deleted, snapshot_deletion_known_to_one,
                                   journal_outdated, journal_hot, data_has_moved, one_node_of_three};
 

@@ -168,12 +168,13 @@ struct restore_plan restore_plan(const struct older_state *o, const struct nodes
 struct buf *restore_map_encode(const struct map *newest, const struct restore_plan *plan)
 {
     struct wire_arena arena = {0};
-    struct cluster_map msg;
+    struct cluster_map msg = {0};
     struct buf *b;
 
-    if (!newest->epoch)
+    if (newest->epoch)
+        map_to_msg(newest, &arena, &msg);
+    else if (!plan->reached)
         return buf_copy("", 0);
-    map_to_msg(newest, &arena, &msg);
     msg.has_keys = false;
     msg.dead.n = msg.survivors.n = 0;
     msg.reached = plan->reached;

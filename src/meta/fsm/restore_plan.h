@@ -58,7 +58,7 @@ struct holder_losses {
 /* @absent are nodes of @m that have not been replaced. */
 struct holder_losses holder_losses(const struct map *m, struct wire_u64s absent);
 struct restore_plan restore_plan(const struct older_state *o, const struct nodes_answer *a);
-/* The stores_map field of the entry, which is empty if no node has a map. The caller drops it. */
+/* The stores_map field of the entry, which has the epoch 0 or is empty if no node has a map. The caller drops it. */
 struct buf *restore_map_encode(const struct map *newest, const struct restore_plan *plan);
 /* Does such a field show which snapshots have been deleted (17.5)? */
 bool restore_map_lists_snapshots(const struct buf *stores_map);
