@@ -186,6 +186,7 @@ static void see_block(void *arg, const struct probe_block *b)
         const bool intact = b->bytes[source] && block_sum(b->bytes[source]) == b->sum;
 
         v->found_bytes = v->found_bytes || intact;
+        v->found_journal = v->found_journal || (intact && source == PROBE_JOURNAL);
         v->found_stored = intact && (source == PROBE_PACKED || source == PROBE_OWN_FILE);
     }
 }
@@ -218,10 +219,11 @@ static void update_version(struct census *k, struct census_version *v, unsigned 
     const bool lost = had_bytes ? !v->found_bytes : had_any && !has_any;
 
     fault = fault || (v->spoiled & bit); /* A merge cannot notice corruption that follows its write. */
+    fault = fault || ((v->struck & bit) && !v->found_journal); /* Equal bytes in the live file are no repair. */
     v->spoiled = fault && v->found_bytes && !v->found_stored ? v->spoiled | bit : v->spoiled & ~bit;
     v->bytes = v->found_bytes ? v->bytes | bit : v->bytes & ~bit;
     v->stubs = v->found_stub ? v->stubs | bit : v->stubs & ~bit;
-    v->found_bytes = v->found_stub = v->found_stored = false;
+    v->found_bytes = v->found_stub = v->found_journal = v->found_stored = false;
     v->chunk->nodes |= has_any ? bit : 0;
     if (has_any && !had_any) {
         v->struck &= ~bit;

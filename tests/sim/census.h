@@ -20,7 +20,7 @@ struct census_version {
     bool settled;            /* A write quorum has had it, so it may have been acknowledged. */
     bool dead;               /* Nobody could read it at some time. */
     uint32_t spoiled;        /* the nodes on which a fault may have hit its file, while the bytes were also elsewhere */
-    bool found_bytes, found_stub, found_stored; /* by the scan in progress; the last means in their final place */
+    bool found_bytes, found_stub, found_journal, found_stored; /* by the scan in progress; the last means in their final place */
 };
 
 struct census_chunk {

@@ -227,19 +227,22 @@ static void see_block(void *arg, const struct probe_block *b)
         copy->seen = copy->seen || has_stripe(b);
     for (enum probe_source source = 0; copy && !b->stub && !copy->seen && source < PROBE_SOURCES; source++)
         copy->seen = has_bytes(b, source, v);
+    if (copy && copy->seen && !copy->seen_stored)
+        copy->seen_stored = b->stub || has_bytes(b, PROBE_PACKED, v) || has_bytes(b, PROBE_OWN_FILE, v);
 }
 
 static void update_copy(struct oracle *o, struct oracle_version *v, unsigned node, enum occasion occasion, bool row_fault)
 {
     struct oracle_copy *copy = &v->copies[node];
-    bool was_intact = copy->intact;
+    const bool was_intact = copy->intact, fault = occasion == AFTER_FAULT || copy->spoiled;
 
+    copy->spoiled = o->opt.factor_for && fault && copy->seen && !copy->seen_stored; /* Only a guest's faults can hit a merge. */
     copy->intact = copy->seen;
-    copy->seen = false;
+    copy->seen = copy->seen_stored = false;
     if (copy->intact && !was_intact) {
         o->counts[COUNT_REPAIRED] += copy->struck_at != 0;
-        *copy = (struct oracle_copy){.intact = true, .listed = true, .vepoch = copy->vepoch};
-    } else if (was_intact && !copy->intact && (occasion == AFTER_FAULT || row_fault)) {
+        *copy = (struct oracle_copy){.intact = true, .listed = true, .spoiled = copy->spoiled, .vepoch = copy->vepoch};
+    } else if (was_intact && !copy->intact && (fault || row_fault)) {
         o->counts[COUNT_LOST_WITH_ROW] += row_fault;
         copy->struck_at = sim_now(o->c->s);
     } else if (was_intact && !copy->intact && v->holds) {

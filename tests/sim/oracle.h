@@ -86,6 +86,8 @@ struct oracle_copy {
     bool intact;        /* The node's index lists the version, and the disk has exactly its bytes or it is a stub with a stripe. */
     bool listed;        /* The index lists it, whatever the disk has. */
     bool seen;          /* by the scan in progress */
+    bool seen_stored;   /* likewise, and not only in the journal or the live file */
+    bool spoiled;       /* A fault may have hit its file, while the bytes were also elsewhere. */
     bool read_failed;   /* The node's last attempt to read it failed. */
     uint64_t struck_at; /* when a fault destroyed it; 0 if it is intact, or if no fault did */
     uint64_t vepoch;    /* the highest epoch under which the node had these bytes when they were last seen */
