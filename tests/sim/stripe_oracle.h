@@ -127,3 +127,5 @@ const char *stripes_missing(struct cluster *c, uint64_t ino);
 const char *stubs_missing(struct cluster *c, uint64_t ino);
 /* In addition, all stripes are complete, and no fragment or layout is left that should have been deleted. */
 const char *stripes_untidy(struct cluster *c);
+/* Whether a file of the class default has a surplus stripe, whose round waits until it has been quiet for ten minutes (PROTOCOL 23.13). */
+bool stripes_await_quiet(struct cluster *c);

@@ -324,6 +324,19 @@ static void check_layout(struct audit *a, const struct layout *l)
         complain(a, "the closed layout %" PRIu64 " is empty, but has not been removed", l->id);
 }
 
+bool stripes_await_quiet(struct cluster *c)
+{
+    const struct audit a = audit_begin(c, 0);
+
+    for (const struct known_stripe *st = c->stripes->stripes; st && a.state && !c->opt.tiny_stripes; st = st->hh.next) {
+        const struct layout *l = st->fragments ? layout_by_id(a.classes, group_layout(st->key.group)) : NULL;
+
+        if (l && fsm_class_due(a.state, st->key.ino) == CLASS_DEFAULT && why_surplus(&a, st, l))
+            return true;
+    }
+    return false;
+}
+
 const char *stripes_untidy(struct cluster *c)
 {
     struct audit a = audit_begin(c, 0);

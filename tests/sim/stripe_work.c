@@ -69,6 +69,8 @@ bool stripe_work_start(struct cluster *c, struct nemesis *n)
 
 /* ---- the final check ---- */
 
+#define QUIET_NS (600 * NS_PER_S)
+
 void stripe_work_await_spare(struct store *s)
 {
     struct cluster *c = s->c;
@@ -86,7 +88,8 @@ static const char *await_tidy(struct cluster *c)
     const uint64_t until = sim_now(c->s) + c->opt.settle_ns;
     const char *why;
 
-    while ((why = stripes_untidy(c)) && !c->failed && sim_now(c->s) < until)
+    while ((why = stripes_untidy(c)) && !c->failed &&
+           (sim_now(c->s) < until || (sim_now(c->s) < until + QUIET_NS && stripes_await_quiet(c))))
         cluster_run_until(c, sim_now(c->s) + NS_PER_S);
     return why;
 }
