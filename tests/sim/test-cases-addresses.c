@@ -5,6 +5,7 @@
 
 #include "meta/fsm/fsm.h"
 #include "meta/replica/replica.h"
+#include "sim/damage.h"
 #include "sim/nemesis.h"
 #include "sim/scene.h"
 
@@ -161,6 +162,40 @@ START_TEST(newcomer_follows_a_leader_that_has_moved)
     move(fresh, "third");
     await_listed(&s, fresh, META_MOVE);
     ck_assert_msg(!s.c->failed, "%s", s.c->why);
+}
+END_TEST
+
+/* A node with a corrupt index has no map, and is not admitted while another is down. The leader is the last server to move. */
+START_TEST(waiting_node_follows_the_servers)
+{
+    static const char *const hosts[] = {"a1", "a2", "a3"};
+    struct sim_rng rng = sim_stream(1, 1, 0);
+    struct store *waiting;
+    struct scene s;
+    unsigned lead;
+
+    begin(&s);
+    waiting = &s.c->stores[0];
+    s.replaced = false;
+    actor_new(&s.c->clients[0], replacer, &s);
+    ck_assert(scene_wait(&s, &s.replaced, 5000));
+    store_kill(&s.c->stores[1]);
+    store_kill(waiting);
+    sim_disk_reopen(sim_node_disk(waiting->node));
+    while (!damage_store(sim_node_disk(waiting->node), &rng, false).emptied)
+        ;
+    store_boot(waiting);
+    scene_run(&s, 10000);
+    lead = (unsigned)(cluster_leader(s.c) - s.c->members);
+    for (unsigned i = 1; i <= 3; i++) {
+        ck_assert(!storage_server_map(waiting->server));
+        move(&s.c->members[(lead + i) % 3], hosts[i - 1]);
+        await_listed(&s, &s.c->members[(lead + i) % 3], META_MOVE);
+        scene_run(&s, 2000);
+    }
+    store_boot(&s.c->stores[1]);
+    scene_run(&s, 30000);
+    ck_assert_msg(!waiting->server || waiting->fatal || storage_server_map(waiting->server), "the node is still waiting");
 }
 END_TEST
 
@@ -376,6 +411,7 @@ int main(void)
 {
     const TTest *const tests[] = {leader_moves_and_returns, server_moves_while_another_is_down, all_servers_move_at_once,
                                   newcomer_follows_a_leader_that_has_moved, expired_mount_stays_with_its_cluster,
+                                  waiting_node_follows_the_servers,
                                   node_outlasts_one_server_of_another_cluster, stray_leader_takes_no_files, swapped_addresses_are_left};
 
     return cases_run("cases-addresses", tests, ARRAY_SIZE(tests));

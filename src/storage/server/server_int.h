@@ -208,7 +208,7 @@ struct storage_server {
     bool looking, look_other;
     struct rpc_call lost_call;
     uint64_t lost_at; /* no leader answers: another store is asked then */
-    uint64_t peer_epoch; /* of the newest map that such a node has shown */
+    uint64_t peer_epoch; /* of the newest map that it has seen only to learn the members */
     uint32_t lost_store; /* the next one */
     uint64_t last_beat; /* time of the last one answered */
     struct buf *beat_frame; /* the last one sent, for leader_repeat_beat(); NULL: none yet */
@@ -420,6 +420,8 @@ struct rpc_link *leader_current(struct storage_server *s);
 /* server_lost.c: called when the leader did not answer, or a member that does not lead did, and when the leader did */
 void lost_silence(struct storage_server *s);
 void lost_heard(struct storage_server *s);
+/* The leader has told the node to wait. It gets no map meanwhile, so this asks only who the metadata servers are. */
+void lost_follow_members(struct storage_server *s, uint64_t map_epoch);
 /* server_refused.c; true: what is to be said and done about it was. */
 void server_look(struct storage_server *s); /* is its directory still there? */
 bool server_dir_other(struct storage_server *s); /* the same, blocking: is it another one? */

@@ -10,22 +10,51 @@
 #include "common/base/log.h"
 #include "common/wire/discovery.h"
 
-static void on_reply(struct rpc_call *call, const struct rpc_reply *reply)
+static uint64_t known_epoch(const struct storage_server *s)
 {
-    struct storage_server *s = container_of(call, struct storage_server, lost_call);
+    return s->map ? s->map->epoch : 0;
+}
+
+/* Returns the epoch of the map in @reply if it is newer than the node's own, and otherwise 0. A new node is of no cluster yet. */
+static uint64_t learn_members(struct storage_server *s, const struct rpc_reply *reply)
+{
     struct wire_arena a = {0};
     struct cluster_map msg;
     struct map *m = map_new();
+    uint64_t epoch = 0;
 
-    if (!s->closing && discovery_newer_map(reply, s->map->epoch, &a, &msg) && map_apply(m, &msg) == 0 &&
-        !memcmp(m->cluster, s->id.cluster, sizeof(m->cluster))) {
-        LOG_INFO("storage", "another storage node has a newer cluster map", "node=%u epoch=%llu have=%llu", s->cfg.node,
-                 (unsigned long long)m->epoch, (unsigned long long)s->map->epoch);
-        s->peer_epoch = MAX(s->peer_epoch, m->epoch);
+    if (!s->closing && discovery_newer_map(reply, known_epoch(s), &a, &msg) && map_apply(m, &msg) == 0 &&
+        (all_zeros(s->id.cluster, sizeof(s->id.cluster)) || !memcmp(m->cluster, s->id.cluster, sizeof(m->cluster)))) {
+        epoch = m->epoch;
+        s->peer_epoch = MAX(s->peer_epoch, epoch);
         leader_learn(s, m);
     }
     map_free(m);
     wire_arena_fini(&a);
+    return epoch;
+}
+
+static void on_reply(struct rpc_call *call, const struct rpc_reply *reply)
+{
+    struct storage_server *s = container_of(call, struct storage_server, lost_call);
+    const uint64_t epoch = learn_members(s, reply);
+
+    if (epoch)
+        LOG_INFO("storage", "another storage node has a newer cluster map", "node=%u epoch=%llu have=%llu", s->cfg.node,
+                 (unsigned long long)epoch, (unsigned long long)known_epoch(s));
+}
+
+static void on_leader_reply(struct rpc_call *call, const struct rpc_reply *reply)
+{
+    (void)learn_members(container_of(call, struct storage_server, lost_call), reply);
+}
+
+void lost_follow_members(struct storage_server *s, uint64_t map_epoch)
+{
+    if (map_epoch <= MAX(known_epoch(s), s->peer_epoch) || rpc_pending(&s->lost_call))
+        return;
+    s->lost_call.done = on_leader_reply;
+    rpc_call(leader_current(s), &s->lost_call, MSG_MAP_GET, &map_get_req_schema, &(struct map_get_req){0}, NULL, DISCOVERY_INTERVAL_NS);
 }
 
 static bool ask(void *arg, uint32_t index)

@@ -82,6 +82,7 @@ static bool waits(struct storage_server *s, struct slice body)
         LOG_WARN("storage", "waiting to be admitted to the cluster", "node=%u dir=%s why=\"%.*s\"", s->cfg.node, s->dir, (int)res.why.n,
                  res.why.n ? res.why.p : "");
     s->wait = res.wait;
+    lost_follow_members(s, res.map_epoch);
     wire_arena_fini(&a);
     server_look(s);
     return s->wait != 0;
