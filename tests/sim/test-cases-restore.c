@@ -682,13 +682,34 @@ static void check_one_of_three(bool recover)
 }
 BOTH_WAYS(one_node_of_three, check_one_of_three)
 
+/* The restored state calls the file clean, and the node that has missed the overwrite is the only one to answer for a while. */
+static void check_lagging_replica(bool recover)
+{
+    struct story t;
+
+    start(&t, recover, 3);
+    mark(&t);
+    store_kill(&t.s.c->stores[0]);
+    t.fill = 'b';
+    ck_assert_int_eq(run(&t, 0, put), 0);
+    scene_run(&t.s, 3000);
+    fail_and_restore(&t);
+    nodes_pause(&t, 1, 3, true);
+    store_boot(&t.s.c->stores[0]);
+    step_begin(&t, 0, count);
+    scene_run(&t.s, 5000);
+    nodes_pause(&t, 1, 3, false);
+    ck_assert_int_eq(step_end(&t), LEN);
+}
+BOTH_WAYS(writer_distrusts_a_lagging_replica, check_lagging_replica)
+
 int main(void)
 {
     const TTest *const tests[] = {append_written_back, append_closed, append_replaced, append_partly_buffered, truncate_undone, file_gone,
                                   nothing_lost, open_at_the_time, slow_load, queued_trim_spares_what_is_held,
                                   restore_that_only_silent_nodes_know, restore_without_nodes,
                                   snapshot_deleted, snapshot_deletion_known_to_one,
-                                  journal_outdated, journal_hot, data_has_moved, one_node_of_three};
+                                  journal_outdated, journal_hot, data_has_moved, one_node_of_three, writer_distrusts_a_lagging_replica};
 
     return cases_run("restore", tests, ARRAY_SIZE(tests));
 }

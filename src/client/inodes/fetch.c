@@ -210,7 +210,7 @@ static struct fetch *fetch_new(struct tc_client *c, struct inode *i, uint64_t fi
                           .write_back = unclean && !sparing,
                           .ask_all = sparing,
                           .clean = !i->x && i->attr_cached && (i->attr.data_state == DATA_CLEAN || !TC_RULE(CLEAN_READ)) &&
-                                   lease_s_ok(c, i),
+                                   lease_s_ok(c, i) && !rollback_refutes_clean(i),
                           .deadline = UINT64_MAX,
                           .done = fetch_done};
     c->ra_bytes += data_bytes(f);

@@ -190,6 +190,7 @@ struct lost_lease {
 struct last_write {
     uint64_t epoch; /* 0: nothing is known */
     uint64_t size, mtime;
+    bool partial; /* Some replica may lack one of its writes. */
 };
 
 /* Has a restore of the metadata undone that? */
@@ -823,6 +824,8 @@ void block_count_fini(struct tc_client *c);
 /* ---- write_rollback.c ------------------------------------------------------------------------------------------------------- */
 
 void rollback_note_write(struct inode *i);
+/* Whether a restored state calls the file clean only because it does not know this client's last write lease. */
+bool rollback_refutes_clean(const struct inode *i);
 void rollback_note_attr(struct inode *i, const struct attr *a);
 void rollback_suspect_all(struct tc_client *c); /* The session that has just opened belongs to a restored cluster. */
 void rollback_check(struct tc_client *c, struct inode *i, const struct attr *a); /* @a came with a lease. */

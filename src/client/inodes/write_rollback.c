@@ -40,8 +40,14 @@ static bool is_undone(const struct inode *i, const struct attr *a)
 void rollback_note_write(struct inode *i)
 {
     i->last_write = last_write_of(i->x->rec);
+    i->last_write.partial = !i->x->was_clean || !i->x->all_acked || i->n_tails;
     if (i->x->rec->wrote && i->rollback == ROLLBACK_UNREPORTED)
         i->rollback = ROLLBACK_NONE;
+}
+
+bool rollback_refutes_clean(const struct inode *i)
+{
+    return i->last_write.partial && i->last_write.epoch > i->attr.epoch;
 }
 
 void rollback_note_attr(struct inode *i, const struct attr *a)
