@@ -83,7 +83,7 @@ const struct status_node *storage_query_node(const struct storage_query *d, uint
 
 bool storage_query_checks_partly(const struct storage_query *d)
 {
-    STATUS_FOREACH(n, storage_query_leader(d)->stores) {
+    STATUS_FOREACH(n, storage_query_leader(d)->nodes) {
         if (n->version && strverscmp(n->version, "0.5.0") < 0 && !storage_query_is_down(d, n->store))
             return true;
     }
