@@ -403,6 +403,7 @@ static int round_run(struct span_round *r, uint64_t class_id)
     if (r->target && chosen + choose_new(r) > 0)
         round_repeat(r, write_chosen(r));
     if (has_left_class(r, class_id)) {
+        finder_note(r->s, r->ino, r->span); /* The node that asked may be gone, and the round may have left surplus fragments. */
         round_repeat(r, -TC_E_AGAIN);
         return fiber_cancelled(r->f) ? -TC_E_CANCELLED : r->status;
     }
