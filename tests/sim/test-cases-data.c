@@ -347,6 +347,53 @@ START_TEST(unfinished_on_full_disks)
 }
 END_TEST
 
+static void overwriter(struct actor *a)
+{
+    struct scene *s = a->arg;
+    static uint8_t data[CHUNK_SIZE / 2]; /* The client would keep a copy of a small write. */
+    struct tc_file *f;
+
+    memset(data, 'c', sizeof data);
+    ck_assert_int_eq(a_open(a, s->ino, TC_OPEN_READ | TC_OPEN_WRITE, &f), 0);
+    ck_assert_int_eq(a_write(a, f, data, sizeof data, 0, false), 0);
+    ck_assert_int_eq(a_fsync(a, f), 0);
+    s->written = true;
+}
+
+static void first_byte_reader(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(read_file(a, LEN), 0);
+    s->n = a->data[0];
+    s->ended = true;
+}
+
+/* A read of an unclean file writes anew what it has fetched. Its reply arrives after the same client has synced newer data. */
+START_TEST(slow_read_spares_a_later_write)
+{
+    struct scene s = {0};
+
+    ck_assert(scene_start(&s, 3, NULL));
+    actor_new(&s.c->clients[0], unlucky_writer, &s);
+    ck_assert(scene_wait(&s, &s.replaced, 1000));
+    client_kill(&s.c->clients[0]);
+    store_kill(&s.c->stores[0]); /* The file stays unclean. */
+    s.holds[0] = (struct hold){MSG_READ, WIRE_REPLY, s.c->clients[1].node, 50 * NS_PER_MS, UINT32_MAX};
+    s.written = s.ended = false;
+    actor_new(&s.c->clients[1], first_byte_reader, &s);
+    for (int n = 0; n < 30000 && s.holds[0].times == UINT32_MAX; n++)
+        scene_run(&s, 1);
+    actor_new(&s.c->clients[1], overwriter, &s);
+    ck_assert(scene_wait(&s, &s.written, 40) && !s.ended);
+    ck_assert(scene_wait(&s, &s.ended, 30000));
+    s.ended = false;
+    actor_new(&s.c->clients[2], first_byte_reader, &s);
+    ck_assert(scene_wait(&s, &s.ended, 30000));
+    ck_assert_uint_eq(s.n, 'c');
+}
+END_TEST
+
 /* ---- a sparse file whose writer is lost, 3.6 -------------------------------------------------------- */
 
 #define FAR ((UINT64_C(1) << 51) + 3 * BLOCK_SIZE)
@@ -874,8 +921,8 @@ int main(void)
 {
     const TTest *const tests[] = {written_is_seen, synced_survives, written_twice, synced_in_a_session, within_reach, not_clean,
                                   behind_the_horizon, zeros_past_the_size, truncate_under_way, unfinished,
-                                  unfinished_on_full_disks, sparse_and_unclean, hole_beside_one_down, hole_beside_one_slow,
-                                  hole_on_slow_nodes,
+                                  unfinished_on_full_disks, slow_read_spares_a_later_write, sparse_and_unclean, hole_beside_one_down,
+                                  hole_beside_one_slow, hole_on_slow_nodes,
                                   no_room, no_room_at_the_end, no_room_at_both_ends, no_room_and_another_process,
                                   no_room_to_make_sure, holes_stay, no_room_and_a_partial_write, no_room_and_a_small_write};
 

@@ -195,6 +195,14 @@ static void flight_lost(struct xlease *x, const struct flight *f)
     x->rec->data_end = MAX(x->rec->data_end, end * BLOCK_SIZE);
 }
 
+static void watches_note(const struct inode *i, uint64_t first, uint64_t end)
+{
+    for (struct read_watch *w = i->watches; w; w = w->next) {
+        for (uint64_t b = MAX(first, w->first); b < MIN(end, w->end); b++)
+            w->written[(b - w->first) / 8] |= (uint8_t)(1U << (b - w->first) % 8);
+    }
+}
+
 static void flight_done(struct qwrite *w, int status)
 {
     struct flight *f = container_of(w, struct flight, w);
@@ -226,6 +234,7 @@ static void flight_done(struct qwrite *w, int status)
     flight_unlink(i, f);
     i->n_flights--;
     i->data_gen++; /* what was fetched while it was here may be older */
+    watches_note(i, f->first, f->first + w->count);
     DL_APPEND(i->tails, f);
     i->n_tails++;
     c->tail_bytes += bytes;

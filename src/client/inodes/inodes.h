@@ -186,6 +186,13 @@ struct lost_lease {
     uint64_t gterm, gcount;
 };
 
+/* While a read waits for its fetches, this records which of its blocks this client has written to the storage nodes. */
+struct read_watch {
+    struct read_watch *prev, *next; /* inode.watches; prev is NULL outside that list */
+    uint64_t first, end;            /* the blocks that @written has a bit for */
+    uint8_t *written;
+};
+
 /* How this client's last write lease left a file (write_rollback.c). */
 struct last_write {
     uint64_t epoch; /* 0: nothing is known */
@@ -366,6 +373,7 @@ struct inode {
     struct last_write last_write;
     enum rollback rollback;
     uint64_t data_gen; /* changes of local data, and its leaving: a fetched block older than one is not kept */
+    struct read_watch *watches;
     bool fetching;
     struct waitq fetch_wq;
 

@@ -41,6 +41,9 @@ struct read_call {
     /* Blocks that were local when the fetches began. One that is not any more was flushed meanwhile: what was fetched
      * of it, or around it, may be older. */
     uint8_t local[READ_CHUNKS_MAX * BLOCKS_PER_CHUNK / 8];
+    /* Blocks that were written later. What was fetched of one may still be the answer, but must not be written anew. */
+    uint8_t written[READ_CHUNKS_MAX * BLOCKS_PER_CHUNK / 8];
+    struct read_watch watch;
 
     /* tc_read_version() */
     bool of_version;
@@ -58,6 +61,9 @@ static void parts_drop(struct read_call *r)
 {
     for (unsigned n = 0; n < r->n; n++)
         fetch_unref(r->call.c, r->part[n]);
+    if (r->watch.prev)
+        DL_DELETE(r->call.ino->watches, &r->watch);
+    r->watch.prev = NULL;
     r->n = 0;
     r->n_iov = 0;
     r->got = 0;
@@ -124,6 +130,11 @@ static bool was_local(const struct read_call *r, uint64_t block)
     return r->local[(block - r->base) / 8] & (1u << (block - r->base) % 8);
 }
 
+static bool is_overwritten(const struct read_call *r, uint64_t block)
+{
+    return r->written[(block - r->base) / 8] & (1U << (block - r->base) % 8);
+}
+
 enum composed { COMPOSED, COMPOSE_REWRITTEN, COMPOSE_LANDING, COMPOSE_FETCH, COMPOSE_LOST };
 
 /* Build the answer. REWRITTEN: unclean blocks are being rewritten, look again when that is done. FETCH: a block went
@@ -164,6 +175,8 @@ static enum composed compose(struct read_call *r, size_t n)
         if (b && b->kind != RUN_NONE)
             r->newest = MAX(r->newest, b->vepoch);
         if (b && block_unsettled(i, b, block)) {
+            if (is_overwritten(r, block))
+                return COMPOSE_FETCH;
             block_rewrite(c, i, b, block);
             again = true;
         }
@@ -192,6 +205,10 @@ static bool gather(struct read_call *r, size_t n)
 
     r->base = block & ~(uint64_t)(BLOCKS_PER_CHUNK - 1);
     memset(r->local, 0, sizeof(r->local));
+    memset(r->written, 0, sizeof(r->written));
+    ASSERT(!r->watch.prev);
+    r->watch = (struct read_watch){.first = r->base, .end = last + 1, .written = r->written};
+    DL_APPEND(i->watches, &r->watch);
     while (block <= last) {
         uint64_t chunk_last = block | (BLOCKS_PER_CHUNK - 1), from = UINT64_MAX, to = 0;
 
