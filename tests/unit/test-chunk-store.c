@@ -12,6 +12,7 @@
 #include <xxhash.h>
 
 #include "common/base/log.h"
+#include "common/env/vfs_tree.h"
 #include "common/wire/map.h"
 #include "seed-offset.h"
 #include "sim/digest_audit.h"
@@ -907,6 +908,37 @@ START_TEST(file_not_durable)
 }
 END_TEST
 
+/* The index still calls the name of a lost file durable. A write that makes the file again must not rely on that. */
+START_TEST(lost_file_is_made_durable_again)
+{
+    struct life *l = life_new(8);
+    struct sim_disk *d = sim_node_disk(l->at.node);
+    struct vfs_names names = {0};
+    char path[128];
+
+    pgs = 1;
+    ck_assert_int_eq(start_store(l, 0), 0);
+    ck_assert_int_eq(write_one(l, 0, 0, 32, 1, 1, 0), 0);
+    chunk_store_checkpoint(l->at.cs);
+    sim_run_until(l->at.sim, sim_now(l->at.sim) + 5 * NS_PER_S);
+    lone_store_stop(&l->at);
+    sim_disk_reopen(d);
+    ck_assert_int_eq(vfs_names(sim_disk_vfs(d), "store/data/00", &names), 0);
+    ck_assert_uint_eq(names.n, 1);
+    (void)snprintf(path, sizeof path, "store/data/00/%s", names.list[0]);
+    vfs_names_free(&names);
+    ck_assert_int_eq(vfs_unlink(sim_disk_vfs(d), path), 0);
+    ck_assert_int_eq(vfs_sync_dir(sim_disk_vfs(d), "store/data/00"), 0);
+    ck_assert_int_eq(start_store(l, 0), 0);
+    ck_assert_int_eq(write_one(l, 0, 64, 32, 1, 2, 0), 0);
+    lone_store_stop(&l->at);
+    sim_disk_power_loss(d, SIM_LOSS_ALL);
+    ck_assert_int_eq(start_store(l, 0), 0);
+    ck_assert_int_eq(files_of(l), 1);
+    life_free(l);
+}
+END_TEST
+
 /* Totals that an older version left wrong are right when the rows were counted, whatever is written meanwhile, and stay so. */
 START_TEST(recount)
 {
@@ -1147,6 +1179,7 @@ int main(void)
     tcase_add_test(t, old_orphans_wait_for_a_scrub);
     tcase_add_test(t, changed_index_is_bounded);
     tcase_add_loop_test(names, file_not_durable, 0, 2);
+    tcase_add_test(names, lost_file_is_made_durable_again);
     tcase_add_test(t, disk_errors);
     tcase_add_test(t, sync_error_is_for_all);
     tcase_add_test(t, larger_than_what_may_wait);

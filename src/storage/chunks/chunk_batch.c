@@ -53,7 +53,7 @@ static void batch_sync(struct file_queue *q)
     q->syncing = true;
     DL_FOREACH(q->batch, w) {
         w->sync.fh = w->fh;
-        w->sync.dir = w->chunk && w->chunk->file_durable && w->chunk->file == w->file ? -1 : w->dir;
+        w->sync.dir = w->chunk && w->chunk->file_durable && w->chunk->file == w->file && !w->recreated ? -1 : w->dir;
         w->sync.done = on_synced;
         sync_add(q->cs, &w->sync);
         q->unsynced++;
@@ -128,6 +128,7 @@ void file_write_submit(struct file_queue *q, struct file_write *w)
     if (w->chunk) {
         w->dir = chunk_file_dir(&w->chunk->key);
         w->file = w->chunk->file;
+        w->existed = w->chunk->file_durable;
         w->fh = chunk_file_ref(w->chunk);
     }
     sync_begin(&w->sync, w->fh);
@@ -143,7 +144,10 @@ int file_write_open(struct file_write *w, int flags, struct vfs_file **ret_file)
 
     if (!w->fh && !w->opened) {
         chunk_file_path(cs, &w->chunk->key, w->file, path, sizeof path);
-        r = vfs_open(cs->vfs, path, VFS_RDWR | VFS_CREATE | VFS_GROWS | flags, &w->opened);
+        r = w->existed ? vfs_open(cs->vfs, path, VFS_RDWR | VFS_GROWS | flags, &w->opened) : -TC_E_NOENT;
+        w->recreated = w->existed && r == -TC_E_NOENT;
+        if (r == -TC_E_NOENT)
+            r = vfs_open(cs->vfs, path, VFS_RDWR | VFS_CREATE | VFS_GROWS | flags, &w->opened);
     }
     if (r == 0)
         *ret_file = w->fh ? w->fh->f : w->opened;
