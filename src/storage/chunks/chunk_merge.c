@@ -239,8 +239,11 @@ static void file_start(struct merge *m, struct chunk *c)
     if (make_way(m, c))
         return;
     mf = tc_calloc(1, sizeof(*mf) + c->n_pend * sizeof(struct merge_block));
-    if (!c->file)
+    if (!c->file) {
         c->file = ++cs->file_last;
+        if (cs->n_stubs && chunk_stubs(c)) /* After a crash, the number may be that of the file which the seal was to delete. */
+            holes_note(cs, c);
+    }
     mf->m = m;
     mf->write = (struct file_write){.chunk = c, .blocks = c->n_pend, .write = file_run, .done = file_finish};
     for (uint32_t b = 0; b < c->n; b++) {
