@@ -82,17 +82,26 @@ static uint64_t groups_lacking(struct meta_server *s, uint64_t store, bool whole
     return lacking;
 }
 
-static uint64_t groups_stuck(struct meta_server *s, uint64_t since)
+/*
+ * Counts the groups that lack a quorum. The member with the number @node cannot run beside the directory that asks, so a write quorum that
+ * lacks only that member is no reason to keep the directory.
+ */
+static uint64_t groups_stuck(struct meta_server *s, uint32_t node, uint64_t since)
 {
+    const struct fsm_store *successor = fsm_store_of_node(s->fsm, node);
     uint64_t stuck = 0;
 
     FOR_EACH_GROUP(it, fsm_groups(s->fsm)) {
         const struct map_pg *pg = it.group;
-        uint32_t up = 0;
+        uint32_t up = 0, displaced = 0;
 
-        for (unsigned v = 0; v < pg->n; v++)
-            up += copy_good(s, pg->voters[v], false, since);
-        stuck += up < (it.layout ? pg->quorums.r : MAX(pg->quorums.w, pg->quorums.r)); /* No client writes to holders. */
+        for (unsigned v = 0; v < pg->n; v++) {
+            const bool good = copy_good(s, pg->voters[v], false, since);
+
+            up += good;
+            displaced += !good && successor && pg->voters[v] == successor->store;
+        }
+        stuck += up < pg->quorums.r || (!it.layout && up + displaced < pg->quorums.w); /* No client writes to holders. */
     }
     return stuck;
 }
@@ -316,7 +325,7 @@ static void answer_gone(struct meta_server *s, const struct request *q)
         server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL);
         return;
     }
-    stuck = groups_stuck(s, c->since);
+    stuck = groups_stuck(s, req->node, c->since);
 
     if (stuck)
         snprintf(why, sizeof(why), GONE ". Do NOT empty the directory: %llu %s groups have no quorum, and it may hold the only "
