@@ -199,6 +199,25 @@ static void verify_without_machine(struct cluster *c, struct workload *w)
     (void)workload_verify(w);
 }
 
+/*
+ * If one node's journal and another's fragment are corrupt, the first is replaced only on an operator's word (PROTOCOL 23.8). Returns
+ * whether status has asked for that, and the replicas are complete afterwards.
+ */
+static bool replace_as_advised(struct cluster *c)
+{
+    static const char advice[] = "rebuild their fragments. If the disk is lost, run `tercet node replace ";
+    char *json = cluster_leader(c) ? meta_server_status_json(cluster_leader(c)->server) : NULL;
+    const char *at = json ? strstr(json, advice) : NULL;
+    const uint32_t node = at ? (uint32_t)strtoul(at + strlen(advice), NULL, 10) : 0;
+
+    free(json);
+    if (!node || c->failed)
+        return false;
+    cluster_log(c, "operator: node %u is replaced, as status advises", node);
+    cluster_say(c, node, STORE_REPLACE);
+    return cluster_run(c, sim_now(c->s) + opt.settle_ns, cluster_placed);
+}
+
 /* After faults that take copies away: all are there again. */
 static bool await_redundancy(struct cluster *c)
 {
@@ -211,7 +230,7 @@ static bool await_redundancy(struct cluster *c)
     if (opt.faults & (FAULT_NODES | FAULT_MOVE | FAULT_REPLICAS)) /* the last words about stores */
         cluster_run_until(c, sim_now(c->s) + 12 * NS_PER_S);
     if ((opt.faults & (FAULT_DAMAGE | FAULT_NODES | FAULT_MOVE | FAULT_MOUNTS | FAULT_REPLICAS | FAULT_CLASSES | FAULT_MACHINE)) &&
-        opt.n_store && !cluster_run(c, until, cluster_placed))
+        opt.n_store && !cluster_run(c, until, cluster_placed) && !replace_as_advised(c))
         cluster_fail(c, "not all copies are there again");
     return !c->failed;
 }
