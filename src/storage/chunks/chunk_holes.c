@@ -4,7 +4,8 @@
  * This is a step of the merge, so no other merge write is in flight, and direct writes to the chunk are held off by `merging`.
  *
  * A block is unused if the chunk has it as absent or as zeros, and no history chunk has bytes there. The record that made it so is durable,
- * so a replay after a crash arrives at the same result. Nothing is synced: if the holes are lost, the next scrub makes them again.
+ * so a replay after a crash arrives at the same result. If the holes are lost, the next scrub makes them again. Only those of stubs are
+ * synced, because freeing that space is the purpose of a migration.
  */
 #include "storage/chunks/chunk_impl.h"
 
@@ -17,6 +18,7 @@ struct holed_file {
     struct chunk *chunk; /* The merge holds a reference. */
     uint64_t file;
     uint32_t end; /* the block after the last one in use */
+    bool has_stubs;
     bool unused[BLOCKS_PER_CHUNK];
 };
 
@@ -68,7 +70,7 @@ static int make_holes(struct vfs_file *f, const struct holed_file *h)
         if (h->unused[b])
             r = vfs_punch(f, (uint64_t)b * BLOCK_SIZE, (uint64_t)(end - b) * BLOCK_SIZE);
     }
-    return r;
+    return r == 0 && h->has_stubs ? vfs_sync(f) : r;
 }
 
 static void holes_run(struct env_job *j)
@@ -112,7 +114,7 @@ static void holes_done(struct env_job *j)
 static void plan(struct chunk_store *cs, struct chunk *c, struct holed_file *out)
 {
     ASSERT(c->refs && c->file && !c->direct_n && !c->merging);
-    *out = (struct holed_file){.chunk = c, .file = c->file};
+    *out = (struct holed_file){.chunk = c, .file = c->file, .has_stubs = cs->n_stubs && chunk_stubs(c)};
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
         out->unused[b] = is_empty_block(c, b) && !history_is_lent(c, b);
         if (!out->unused[b])
