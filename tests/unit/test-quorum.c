@@ -31,6 +31,7 @@ struct model_store {
     struct net_port *port;
     uint64_t id, pg_epoch;
     bool silent, full;
+    bool fails_after_a_read;
     unsigned writes, reads, repairs, refused;
     uint64_t holder; /* It names this node for its stubs. */
     bool always_marks;
@@ -210,6 +211,7 @@ static void store_on_msg(void *arg, uint64_t peer, struct buf *head, struct buf 
         struct read_req req;
 
         s->reads++;
+        s->silent = s->fails_after_a_read;
         ck_assert_int_eq(wire_decode(body, &read_req_schema, &s->arena, &req), 0);
         ck_assert_uint_ne(req.store, 0);
         if (req.store != s->id) {
@@ -800,6 +802,30 @@ START_TEST(versions_of_a_laggard)
             ck_assert_uint_eq(o->r.blocks[1].vepoch, 6);
             op_free(o);
         }
+        world_free(w);
+    }
+}
+END_TEST
+
+/* One replica still has a truncated block that the others have trimmed. It names that version, and fails before it sends the data. */
+START_TEST(only_holder_of_a_version_fails)
+{
+    for (unsigned holder = 0; holder < 3; holder++) {
+        struct world *w = world_new(4);
+        struct op *o;
+
+        write_ok(w, 0, 4, 6, 1, 'n');
+        settle(w, 1000);
+        for (unsigned i = 0; i < 3; i++) {
+            if (i != holder)
+                memset(&w->stores[i].blocks[3], 0, sizeof(w->stores[i].blocks[3]));
+        }
+        w->stores[holder].fails_after_a_read = true;
+        o = op_read(w, 0, 4, false);
+        finish(o, 5000);
+        ck_assert_int_eq(o->status, 0);
+        ck_assert_int_eq(o->r.blocks[0].data[5], 'n');
+        op_free(o);
         world_free(w);
     }
 }
@@ -1593,6 +1619,7 @@ int main(void)
     tcase_add_test(t, laggard_is_mended);
     tcase_add_test(t, as_a_snapshot_saw_it);
     tcase_add_test(t, versions_of_a_laggard);
+    tcase_add_test(t, only_holder_of_a_version_fails);
     tcase_add_test(t, clean_of_one);
     tcase_add_test(t, clean_of_an_intact_one);
     tcase_add_test(t, expected_of_one);

@@ -757,6 +757,18 @@ void qread_tick(struct qread_op *o)
     }
 }
 
+/*
+ * Forgets the vote of a replica that has named versions, and then failed to send their data. It may be the only one that has them, such as
+ * truncated blocks that the others have trimmed. Any read quorum without it is as valid as if it had never answered.
+ */
+static void forget_unbacked_vote(struct qread_op *o, unsigned i)
+{
+    for (uint32_t b = 0; o->op.items[i].want_data && o->votes[i] && b < o->r->count; b++) {
+        if (o->votes[i][b].kind == RUN_DATA && !data_or_stub(&o->votes[i][b]))
+            free(TAKE(o->votes[i]));
+    }
+}
+
 static void read_timer(struct env_timer *t)
 {
     struct qread_op *o = op_of(container_of(t, struct qop, timer));
@@ -785,8 +797,11 @@ static void read_timer(struct env_timer *t)
     }
     for (unsigned i = 0; i < o->op.n_items; i++) {
         struct qitem *it = &o->op.items[i];
+        const bool overdue = it->state == QITEM_SENT && now >= it->sent_at + QUORUM_RESEND_MIN + quorum_allowance(o->op.q);
 
-        if (it->state == QITEM_SENT && now >= it->sent_at + QUORUM_RESEND_MIN + quorum_allowance(o->op.q))
+        if (overdue || it->state == QITEM_FAILED)
+            forget_unbacked_vote(o, i);
+        if (overdue)
             qitem_leave(it); /* lost, or the store was restarted */
         if (it->state == QITEM_FAILED)
             it->state = QITEM_IDLE;
