@@ -757,14 +757,23 @@ void qread_tick(struct qread_op *o)
     }
 }
 
+static bool has_older_vote(const struct qread_op *o, const struct qblock *than, uint32_t b)
+{
+    for (unsigned i = 0; i < o->op.n_items; i++) {
+        if (vote_of(o, i, b) && qblock_version_cmp(vote_of(o, i, b), than) < 0)
+            return true;
+    }
+    return false;
+}
+
 /*
- * Forgets the vote of a replica that has named versions, and then failed to send their data. It may be the only one that has them, such as
- * truncated blocks that the others have trimmed. Any read quorum without it is as valid as if it had never answered.
+ * Forgets the vote of a replica that has named a version which another lacks, and then failed to send its data. That may be a truncated
+ * block which the others have trimmed. Any read quorum without the replica is as valid as if it had never answered.
  */
 static void forget_unbacked_vote(struct qread_op *o, unsigned i)
 {
     for (uint32_t b = 0; o->op.items[i].want_data && o->votes[i] && b < o->r->count; b++) {
-        if (o->votes[i][b].kind == RUN_DATA && !data_or_stub(&o->votes[i][b]))
+        if (o->votes[i][b].kind == RUN_DATA && !data_or_stub(&o->votes[i][b]) && has_older_vote(o, &o->votes[i][b], b))
             free(TAKE(o->votes[i]));
     }
 }
