@@ -394,6 +394,64 @@ START_TEST(slow_read_spares_a_later_write)
 }
 END_TEST
 
+static void syncing_reader(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct tc_file *f;
+
+    ck_assert_int_eq(a_open(a, s->ino, TC_OPEN_READ, &f), 0);
+    ck_assert_int_eq(read_file(a, LEN), 0);
+    ck_assert_int_eq(a_fsync(a, f), 0);
+    s->stale = true;
+}
+
+/* A reader loses its lease before the blocks that it rewrites are stored. Meanwhile another client writes, or reads another version. */
+static void interrupt_a_rewrite(actor_fn *meanwhile, const bool writes, uint8_t expected)
+{
+    struct scene s = {0};
+
+    ck_assert(scene_start(&s, 3, NULL));
+    actor_new(&s.c->clients[0], unlucky_writer, &s);
+    ck_assert(scene_wait(&s, &s.replaced, 1000));
+    scene_run(&s, 100);
+    for (unsigned i = 1; i < 3; i++)
+        sim_net_cut(s.c->s, s.c->clients[0].node, s.c->stores[i].node, true);
+    scene_run(&s, 1500);
+    client_kill(&s.c->clients[0]);
+    store_kill(&s.c->stores[0]); /* It alone has the 'b's. */
+    s.holds[0] = (struct hold){MSG_WRITE, WIRE_REQUEST, NULL, UINT64_MAX, UINT32_MAX};
+    s.written = false;
+    actor_new(&s.c->clients[1], syncing_reader, &s);
+    for (int n = 0; n < 3000 && s.holds[0].times == UINT32_MAX; n++)
+        scene_run(&s, 10);
+    ck_assert(s.holds[0].times < UINT32_MAX);
+    scene_cut(&s, 1, true, true, true);
+    s.holds[0].times = 0;
+    store_kill(&s.c->stores[2]);
+    store_boot(&s.c->stores[0]);
+    actor_new(&s.c->clients[2], meanwhile, &s);
+    ck_assert(scene_wait(&s, writes ? &s.written : &s.ended, 30000));
+    ck_assert(writes || s.n == expected);
+    scene_cut(&s, 1, true, true, false);
+    ck_assert(scene_wait(&s, &s.stale, 30000));
+    s.ended = false;
+    actor_new(&s.c->clients[2], first_byte_reader, &s);
+    ck_assert(scene_wait(&s, &s.ended, 30000));
+    ck_assert_uint_eq(s.n, expected);
+}
+
+START_TEST(lost_rewrite_is_no_error)
+{
+    interrupt_a_rewrite(overwriter, true, 'c');
+}
+END_TEST
+
+START_TEST(lost_rewrite_is_not_repeated)
+{
+    interrupt_a_rewrite(first_byte_reader, false, 'b');
+}
+END_TEST
+
 /* ---- a sparse file whose writer is lost, 3.6 -------------------------------------------------------- */
 
 #define FAR ((UINT64_C(1) << 51) + 3 * BLOCK_SIZE)
@@ -921,8 +979,9 @@ int main(void)
 {
     const TTest *const tests[] = {written_is_seen, synced_survives, written_twice, synced_in_a_session, within_reach, not_clean,
                                   behind_the_horizon, zeros_past_the_size, truncate_under_way, unfinished,
-                                  unfinished_on_full_disks, slow_read_spares_a_later_write, sparse_and_unclean, hole_beside_one_down,
-                                  hole_beside_one_slow, hole_on_slow_nodes,
+                                  unfinished_on_full_disks, slow_read_spares_a_later_write, lost_rewrite_is_no_error,
+                                  lost_rewrite_is_not_repeated, sparse_and_unclean, hole_beside_one_down, hole_beside_one_slow,
+                                  hole_on_slow_nodes,
                                   no_room, no_room_at_the_end, no_room_at_both_ends, no_room_and_another_process,
                                   no_room_to_make_sure, holes_stay, no_room_and_a_partial_write, no_room_and_a_small_write};
 

@@ -534,6 +534,37 @@ void dirty_drop(struct tc_client *c, struct inode *i)
         waitq_wake(&c->room_wq);
 }
 
+void dirty_drop_rewrites(struct tc_client *c, struct inode *i)
+{
+    for (unsigned at = i->n_ext; at-- > 0;) {
+        struct extent *e = i->ext[at];
+
+        if (!e->anew)
+            continue;
+        ext_remove(c, i, at);
+        ext_free(e);
+    }
+    for (struct flight *f = i->flights; f; f = f->next) {
+        if (f->anew)
+            memset(f->stale, UINT8_MAX, sizeof(f->stale));
+    }
+    dirty_list_update(c, i);
+    waitq_wake(&c->room_wq);
+}
+
+bool dirty_has_writes(const struct inode *i)
+{
+    for (const struct flight *f = i->flights; f; f = f->next) {
+        if (!f->anew)
+            return true;
+    }
+    for (unsigned at = 0; i->dirty_blocks && at < i->n_ext; at++) {
+        if (i->ext[at]->dirty && !i->ext[at]->anew)
+            return true;
+    }
+    return false;
+}
+
 void dirty_truncate(struct tc_client *c, struct inode *i, uint64_t size)
 {
     uint64_t block = size / BLOCK_SIZE;

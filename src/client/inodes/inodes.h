@@ -799,6 +799,9 @@ void dirty_room_freed(struct tc_client *c, uint64_t len);         /* A flight ha
 void dirty_truncate(struct tc_client *c, struct inode *i, uint64_t size);
 void dirty_list_update(struct tc_client *c, struct inode *i); /* removes @i from c->dirty_list if nothing is dirty */
 void dirty_drop(struct tc_client *c, struct inode *i); /* everything, without writing */
+/* Forgets the blocks of dirty_anew(), also those in flight. They are right only under the lease under which they were fetched. */
+void dirty_drop_rewrites(struct tc_client *c, struct inode *i);
+bool dirty_has_writes(const struct inode *i); /* Is any block dirty or in flight, apart from those of dirty_anew()? */
 void clean_drop(struct tc_client *c, struct inode *i);
 void clean_keep(struct tc_client *c, struct inode *i, const struct flight *f);
 void ext_remove(struct tc_client *c, struct inode *i, unsigned at); /* the extent becomes the caller's */

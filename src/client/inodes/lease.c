@@ -523,7 +523,7 @@ void lease_lost(struct tc_client *c, struct inode *i, int error)
         return;
     if (error == 0) {
         lost_lease_retain(c, i);
-    } else if (i->dirty_blocks > 0 || i->n_flights > 0 || i->x->rec->cut) {
+    } else if (dirty_has_writes(i) || i->x->rec->cut) {
         LOG_ERR("client", "write lease lost; buffered writes were discarded", "ino=%lu blocks=%lu error=%s", (unsigned long)i->ino,
                 (unsigned long)i->dirty_blocks, tc_error_name(error));
         files_error(i, error, true);

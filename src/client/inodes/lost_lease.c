@@ -27,8 +27,7 @@ bool inode_unsaved(const struct inode *i)
 
     if (!x)
         return i->saved;
-    return i->dirty_blocks > 0 || i->n_flights > 0 || x->truncating || x->rec->cut ||
-           x->rec->size > MAX(x->rec->committed_size, x->rec->size_acked);
+    return dirty_has_writes(i) || x->truncating || x->rec->cut || x->rec->size > MAX(x->rec->committed_size, x->rec->size_acked);
 }
 
 void lost_lease_retain(struct tc_client *c, struct inode *i)
@@ -37,6 +36,7 @@ void lost_lease_retain(struct tc_client *c, struct inode *i)
 
     ASSERT(i->x && !i->saved);
     i->losses++;
+    dirty_drop_rewrites(c, i);
     if (!inode_unsaved(i))
         return;
     s = tc_calloc(1, sizeof(*s));
@@ -66,7 +66,7 @@ void lost_lease_discard(struct tc_client *c, struct inode *i, int error)
 {
     if (!i->saved)
         return;
-    if (error && (i->dirty_blocks > 0 || i->n_flights > 0)) {
+    if (error && dirty_has_writes(i)) {
         LOG_ERR("client", "buffered writes were lost; the application gets an error", "ino=%lu blocks=%lu error=%s", (unsigned long)i->ino,
                 (unsigned long)i->dirty_blocks, tc_error_name(error));
         c->stats.errors++;
@@ -198,12 +198,12 @@ static bool flight_outdated(const struct inode *i, const struct flight *f, uint6
     return false;
 }
 
-/* Makes the blocks of a write that missed its quorum dirty again, except those that have a newer version. */
+/* Makes the blocks of a write that missed its quorum dirty again, except those that have a newer version or that nobody wrote. */
 void lost_lease_redirty(struct tc_client *c, struct inode *i, const struct flight *f)
 {
     uint64_t at = f->first, end = f->first + f->w.count;
 
-    while (at < end) {
+    while (at < end && !f->anew) {
         uint64_t from = at;
 
         while (at < end && !flight_outdated(i, f, at))
