@@ -27,7 +27,7 @@ void lease_commit(struct tc_client *c, struct inode *i)
     env_defer(c->env, &c->commits.task);
 }
 
-static uint32_t end_state(const struct inode *i)
+uint32_t lease_end_state(const struct inode *i)
 {
     if (i->x->rec->gave_up)
         return DATA_UNCLEAN;
@@ -73,7 +73,7 @@ static void commit_item(struct inode *i, struct commit_item *it)
     if (i->phase == RECALL_COMMIT) {
         ASSERT(quiet);
         it->action = i->recall.end_action;
-        it->data_state = end_state(i);
+        it->data_state = lease_end_state(i);
         for (struct recall *rc = i->recall.list; rc; rc = rc->next) {
             if (rc->kind == RECALL_ALL || rc->kind == RECALL_DOWNGRADE)
                 it->recall = MAX(it->recall, rc->counter);

@@ -728,6 +728,7 @@ void lease_refuse(struct inode *i, uint64_t gterm, uint64_t gcount); /* grants u
 void lease_end_unasked(struct tc_client *c, struct inode *i); /* give X back: downgrade or release */
 void lease_yield(struct tc_client *c, struct inode *i, bool to_writer); /* the same, for a client that is about to need it */
 void lease_x_used(struct tc_client *c, struct inode *i);
+uint32_t lease_end_state(const struct inode *i); /* The data state in which the write lease would leave the file now. */
 void lease_commit(struct tc_client *c, struct inode *i); /* queue a COMMIT of what is to be said */
 void lease_ask(struct tc_client *c, struct inode *i, uint64_t recall); /* have size and times committed, keep X */
 void lease_list(struct tc_client *c); /* send the complete list for link.want_gen_term, want_gen_n; session_listed() follows */

@@ -40,7 +40,7 @@ static bool is_undone(const struct inode *i, const struct attr *a)
 void rollback_note_write(struct inode *i)
 {
     i->last_write = last_write_of(i->x->rec);
-    i->last_write.partial = !i->x->was_clean || !i->x->all_acked || i->n_tails;
+    i->last_write.partial = lease_end_state(i) != DATA_CLEAN;
     if (i->x->rec->wrote && i->rollback == ROLLBACK_UNREPORTED)
         i->rollback = ROLLBACK_NONE;
 }
