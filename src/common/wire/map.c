@@ -133,16 +133,13 @@ static void copy_snapshots(struct map *m, const struct cluster_map *msg)
     memcpy(m->snapshots.live.items, live->items, live->n * sizeof(*live->items));
 }
 
-int map_apply(struct map *m, const struct cluster_map *msg)
+static int apply_newer(struct map *m, const struct cluster_map *msg)
 {
     struct map_store *stores;
     struct classes *classes;
     int64_t rows;
     int r;
 
-    m->reached = MAX(m->reached, msg->reached);
-    if (msg->epoch <= m->epoch)
-        return 0;
     if (msg->from > m->epoch)
         return -TC_E_STALE_MAP;
     rows = rows_of(msg);
@@ -196,6 +193,15 @@ int map_apply(struct map *m, const struct cluster_map *msg)
     memcpy(m->cluster, msg->cluster.p, 16);
     m->epoch = msg->epoch;
     return 0;
+}
+
+int map_apply(struct map *m, const struct cluster_map *msg)
+{
+    const int r = msg->epoch > m->epoch ? apply_newer(m, msg) : 0;
+
+    if (r == 0 || r == -TC_E_STALE_MAP)
+        m->reached = MAX(m->reached, msg->reached);
+    return r;
 }
 
 /* An older program applies n, w and r to every group. While that would be wrong they are 0, which makes it reject the map. */
