@@ -930,6 +930,10 @@ START_TEST(lost_file_is_made_durable_again)
     ck_assert_int_eq(vfs_unlink(sim_disk_vfs(d), path), 0);
     ck_assert_int_eq(vfs_sync_dir(sim_disk_vfs(d), "store/data/00"), 0);
     ck_assert_int_eq(start_store(l, 0), 0);
+    if (_i) { /* The write that makes the file fails, and the next one finds it. */
+        sim_disk_fail(d, SIM_DISK_WRITE, 0, -TC_E_NOSPC);
+        ck_assert_int_eq(write_one(l, 0, 64, 32, 1, 2, 0), -TC_E_NOSPC);
+    }
     ck_assert_int_eq(write_one(l, 0, 64, 32, 1, 2, 0), 0);
     lone_store_stop(&l->at);
     sim_disk_power_loss(d, SIM_LOSS_ALL);
@@ -1179,7 +1183,7 @@ int main(void)
     tcase_add_test(t, old_orphans_wait_for_a_scrub);
     tcase_add_test(t, changed_index_is_bounded);
     tcase_add_loop_test(names, file_not_durable, 0, 2);
-    tcase_add_test(names, lost_file_is_made_durable_again);
+    tcase_add_loop_test(names, lost_file_is_made_durable_again, 0, 2);
     tcase_add_test(t, disk_errors);
     tcase_add_test(t, sync_error_is_for_all);
     tcase_add_test(t, larger_than_what_may_wait);

@@ -53,7 +53,7 @@ static void batch_sync(struct file_queue *q)
     q->syncing = true;
     DL_FOREACH(q->batch, w) {
         w->sync.fh = w->fh;
-        w->sync.dir = w->chunk && w->chunk->file_durable && w->chunk->file == w->file && !w->recreated ? -1 : w->dir;
+        w->sync.dir = w->chunk && w->chunk->file_durable && w->chunk->file == w->file ? -1 : w->dir;
         w->sync.done = on_synced;
         sync_add(q->cs, &w->sync);
         q->unsynced++;
@@ -136,18 +136,28 @@ void file_write_submit(struct file_queue *q, struct file_write *w)
     batch_step(q);
 }
 
-int file_write_open(struct file_write *w, int flags, struct vfs_file **ret_file)
+static int open_or_create(struct file_write *w, int flags)
 {
     struct chunk_store *cs = w->queue->cs;
     char path[512];
-    int r = 0;
+    int r;
 
-    if (!w->fh && !w->opened) {
-        chunk_file_path(cs, &w->chunk->key, w->file, path, sizeof path);
-        r = w->existed ? vfs_open(cs->vfs, path, VFS_RDWR | VFS_GROWS | flags, &w->opened) : -TC_E_NOENT;
-        w->recreated = w->existed && r == -TC_E_NOENT;
-        if (r == -TC_E_NOENT)
-            r = vfs_open(cs->vfs, path, VFS_RDWR | VFS_CREATE | VFS_GROWS | flags, &w->opened);
+    chunk_file_path(cs, &w->chunk->key, w->file, path, sizeof path);
+    r = w->existed ? vfs_open(cs->vfs, path, flags, &w->opened) : -TC_E_NOENT;
+    if (r != -TC_E_NOENT)
+        return r;
+    w->name_unsynced = w->existed;
+    return vfs_open(cs->vfs, path, flags | VFS_CREATE, &w->opened);
+}
+
+int file_write_open(struct file_write *w, int flags, struct vfs_file **ret_file)
+{
+    struct chunk_store *cs = w->queue->cs;
+    int r = w->fh || w->opened ? 0 : open_or_create(w, VFS_RDWR | VFS_GROWS | flags);
+
+    if (r == 0 && w->name_unsynced) { /* The index still calls the name of a lost file durable, so no batch would sync it. */
+        r = vfs_sync_dir(cs->vfs, cs->file_dirs[w->dir]);
+        w->name_unsynced = r < 0;
     }
     if (r == 0)
         *ret_file = w->fh ? w->fh->f : w->opened;

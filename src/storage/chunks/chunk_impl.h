@@ -153,7 +153,7 @@ struct file_write {
     int (*write)(struct file_write *w);             /* in a job; gets the file from file_write_open() */
     void (*done)(struct file_write *w, int status); /* 0: the blocks and the file's name are durable */
     uint64_t file; /* the chunk's file number at submission */
-    bool existed, recreated; /* Its name was durable at submission; it has been lost since, and must be synced again. */
+    bool existed, name_unsynced; /* Its name was durable at submission; it has been lost since, and must be synced again. */
     bool written;  /* an error is that of the sync */
     int status;
     struct file_queue *queue;
