@@ -322,7 +322,7 @@ static void print_total(struct path_verify *p, const char *path, bool ok)
         printf("Verified %" PRIu64 " file%s (%" PRIu64 " block replica%s and %" PRIu64 " stripe%s)\n", files, plural(files), p->blocks_read,
                plural(p->blocks_read), p->stripes, plural(p->stripes));
     if (p->from_memory)
-        printf("The storage nodes served %" PRIu64 " block replica%s from their journals or indexes, whose files only tercet scrub reads\n",
+        printf("%" PRIu64 " block replica%s may have come from journals or indexes, whose files only tercet scrub reads\n",
                p->from_memory, plural(p->from_memory));
     path_walk_print(&p->walk);
     if (p->n_bad > p->named_is_bad)

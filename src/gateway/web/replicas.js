@@ -75,7 +75,7 @@ const verified = v => h('ul', null,
     `(${plural(v.copies_read, 'block')} read)`)
     : item('warning', 'Verification found problems'),
   v.copies_from_memory > 0 &&
-    item('info', `${plural(v.copies_from_memory, 'block')} came from journals or indexes, whose files only a scrub reads`),
+    item('info', `${plural(v.copies_from_memory, 'block')} may have come from journals or indexes, whose files only a scrub reads`),
   v.left_out.map(x => item('info', `Not checked: ${x.reason}`)),
   v.storage && stripeProblems(v.storage),
   v.problems.slice(0, 20).map(p => h('li', {class: 'soft'}, `Storage node ${p.node}, chunk ${p.chunk}, block ${p.block}: ${p.what}`)));

@@ -370,7 +370,7 @@ def journal(c, mount):
     wait_until('all replicas', lambda: c.tercet('verify', str(file)))
     block = file.read_bytes()[:4 * KIB]
     assert ask(c, 0, 'verify', file)['copies_from_memory'] == 3
-    assert 'served 3 block replicas from their journals' in c.tercet('verify', str(file)).stdout
+    assert '3 block replicas may have come from journals' in c.tercet('verify', str(file)).stdout
     path, = wait_until('the record', lambda: [p for p in Path(c.data('storage-2')).glob('journal/*.seg') if block in p.read_bytes()])
     flip(path, -(-path.read_bytes().index(block) // (4 * KIB)))
     doc = ask(c, 0, 'scrub', file)
