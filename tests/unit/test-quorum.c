@@ -32,6 +32,7 @@ struct model_store {
     uint64_t id, pg_epoch;
     bool silent, full;
     bool fails_after_a_read;
+    bool disk_fails, disk_hangs; /* It still answers requests for versions, which are in its memory. */
     unsigned writes, reads, repairs, refused;
     uint64_t holder; /* It names this node for its stubs. */
     bool always_marks;
@@ -107,6 +108,10 @@ static void store_read(struct model_store *s, const struct read_item *it, struct
     *res = (struct read_result){0};
     if (it->pg_epoch < s->pg_epoch) {
         res->status = tc_error_to_wire(-TC_E_STALE_EPOCH);
+        return;
+    }
+    if (it->data && s->disk_fails) {
+        res->status = tc_error_to_wire(-TC_E_IO);
         return;
     }
     for (uint32_t i = 0; i < it->count; i++) {
@@ -218,6 +223,8 @@ static void store_on_msg(void *arg, uint64_t peer, struct buf *head, struct buf 
             refuse(s, peer, reply);
             return;
         }
+        if (s->disk_hangs && req.items.items[0].data)
+            return;
         out = buf_new(4u << 20);
         for (uint32_t i = 0; i < req.items.n; i++)
             store_read(s, &req.items.items[i], &results[res.items.n++], out);
@@ -820,7 +827,9 @@ START_TEST(only_holder_of_a_version_fails)
             if (i != holder)
                 memset(&w->stores[i].blocks[3], 0, sizeof(w->stores[i].blocks[3]));
         }
-        w->stores[holder].fails_after_a_read = true;
+        w->stores[holder].fails_after_a_read = _i == 0;
+        w->stores[holder].disk_fails = _i == 1;
+        w->stores[holder].disk_hangs = _i == 2;
         o = op_read(w, 0, 4, false);
         finish(o, 5000);
         ck_assert_int_eq(o->status, 0);
@@ -828,6 +837,35 @@ START_TEST(only_holder_of_a_version_fails)
         op_free(o);
         world_free(w);
     }
+}
+END_TEST
+
+/* After a restore, a file can be marked clean although a replica lags. A read that has seen this must not settle for that replica. */
+START_TEST(clean_mark_is_refuted)
+{
+    struct world *w = world_new(4);
+    struct model_store *lagging = &w->stores[_i % 3], *failing = &w->stores[(_i + 1 + _i / 3) % 3];
+    struct model_store *away = &w->stores[(_i + 2 - _i / 3) % 3];
+    struct op *o = tc_calloc(1, sizeof(*o));
+    struct model_block old;
+
+    write_ok(w, 0, 1, 5, 1, 'o');
+    settle(w, 1000);
+    old = lagging->blocks[0];
+    write_ok(w, 0, 1, 6, 1, 'n');
+    settle(w, 1000);
+    lagging->blocks[0] = old;
+    failing->disk_fails = away->silent = true;
+    o->world = w;
+    o->r = (struct qread){.ino = INO, .count = 1, .clean = true, .deadline = UINT64_MAX, .done = op_rdone};
+    quorum_read(w->q, &o->r);
+    settle(w, 3000);
+    away->silent = false;
+    finish(o, 10000);
+    ck_assert_int_eq(o->status, 0);
+    ck_assert_int_eq(o->r.blocks[0].data[5], 'n');
+    op_free(o);
+    world_free(w);
 }
 END_TEST
 
@@ -1619,7 +1657,8 @@ int main(void)
     tcase_add_test(t, laggard_is_mended);
     tcase_add_test(t, as_a_snapshot_saw_it);
     tcase_add_test(t, versions_of_a_laggard);
-    tcase_add_test(t, only_holder_of_a_version_fails);
+    tcase_add_loop_test(t, only_holder_of_a_version_fails, 0, 3);
+    tcase_add_loop_test(t, clean_mark_is_refuted, 0, 6);
     tcase_add_test(t, clean_of_one);
     tcase_add_test(t, clean_of_an_intact_one);
     tcase_add_test(t, expected_of_one);

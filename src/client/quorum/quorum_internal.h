@@ -122,6 +122,7 @@ struct qread_op {
     struct qblock *votes[QUORUM_ITEMS_MAX]; /* per item: count blocks, as that replica answered */
     struct buf *payloads[QUORUM_ITEMS_MAX]; /* what votes[i] points into */
     struct qblock *result;
+    uint32_t unbacked; /* a bit for each item that has named a newer version and then failed to send its data */
     bool accepts_stubs, saw_stubs;
     uint64_t holder;            /* as named by the last reply with stubs */
     struct direct_read *direct; /* NULL until the result has a stub */

@@ -194,7 +194,7 @@ static bool ask_next(struct qread_op *o, bool data)
 
     if (!it)
         return false;
-    it->want_data = data && !o->r->versions_only;
+    it->want_data = (data || (o->unbacked & (1U << item_pos(o, it)))) && !o->r->versions_only;
     qitem_queue(it);
     return true;
 }
@@ -542,12 +542,12 @@ static bool as_expected(struct qread_op *o)
 }
 
 /* How many must say which version is the newest. Of a clean file all voters have the same, so when nobody else answers any
- * one of them that can answer will do. */
+ * one of them that can answer will do, unless this read has seen them differ. */
 static unsigned votes_needed(const struct qread_op *o)
 {
     uint64_t wait = ALONE_NS + (have_data(o) ? 0 : quorum_allowance(o->op.q)); /* The data may still be on its way. */
 
-    if (o->r->clean && (env_now(o->op.q->env) >= o->op.started + wait || all_answered(o)))
+    if (o->r->clean && !o->unbacked && (env_now(o->op.q->env) >= o->op.started + wait || all_answered(o)))
         return 1;
     return quorum_votes(o->op.q->owner.map(o->op.q->owner.arg), o->op.pg);
 }
@@ -768,14 +768,38 @@ static bool has_older_vote(const struct qread_op *o, const struct qblock *than, 
 
 /*
  * Forgets the vote of a replica that has named a version which another lacks, and then failed to send its data. That may be a truncated
- * block which the others have trimmed. Any read quorum without the replica is as valid as if it had never answered.
+ * block which the others have trimmed. Any read quorum without the replica is as valid as if it had never answered. It can only vote again
+ * by sending the data, because a node with a failing disk still knows its versions. Returns true if the vote was forgotten.
  */
-static void forget_unbacked_vote(struct qread_op *o, unsigned i)
+static bool forget_unbacked_vote(struct qread_op *o, unsigned i)
 {
     for (uint32_t b = 0; o->op.items[i].want_data && o->votes[i] && b < o->r->count; b++) {
-        if (o->votes[i][b].kind == RUN_DATA && !data_or_stub(&o->votes[i][b]) && has_older_vote(o, &o->votes[i][b], b))
-            free(TAKE(o->votes[i]));
+        if (o->votes[i][b].kind == RUN_DATA && !data_or_stub(&o->votes[i][b]) && has_older_vote(o, &o->votes[i][b], b)) {
+            free_vote(o, i);
+            o->unbacked |= 1U << i;
+            return true;
+        }
     }
+    return false;
+}
+
+/* Makes the replicas that have failed or are overdue available for another request. Returns true if that has changed the votes. */
+static bool give_up_requests(struct qread_op *o, uint64_t now)
+{
+    bool changed = false;
+
+    for (unsigned i = 0; i < o->op.n_items; i++) {
+        struct qitem *it = &o->op.items[i];
+        const bool overdue = it->state == QITEM_SENT && now >= it->sent_at + QUORUM_RESEND_MIN + quorum_allowance(o->op.q);
+
+        if ((overdue || it->state == QITEM_FAILED) && forget_unbacked_vote(o, i))
+            changed = true;
+        if (overdue)
+            qitem_leave(it); /* lost, or the store was restarted */
+        if (it->state == QITEM_FAILED)
+            it->state = QITEM_IDLE;
+    }
+    return changed;
 }
 
 static void read_timer(struct env_timer *t)
@@ -804,16 +828,10 @@ static void read_timer(struct env_timer *t)
         set_hedge(o);
         return;
     }
-    for (unsigned i = 0; i < o->op.n_items; i++) {
-        struct qitem *it = &o->op.items[i];
-        const bool overdue = it->state == QITEM_SENT && now >= it->sent_at + QUORUM_RESEND_MIN + quorum_allowance(o->op.q);
-
-        if (overdue || it->state == QITEM_FAILED)
-            forget_unbacked_vote(o, i);
-        if (overdue)
-            qitem_leave(it); /* lost, or the store was restarted */
-        if (it->state == QITEM_FAILED)
-            it->state = QITEM_IDLE;
+    if (give_up_requests(o, now)) {
+        qread_tick(o); /* The other votes may be enough, and then no further answer would come. */
+        if (o->done_task.queued || o->repairs_pending > 0 || direct_watch(o))
+            return;
     }
     if (!ask_next(o, !have_data(o))) {
         /* All have been asked. Those whose answer was no help are asked again: a damaged block may have been
