@@ -388,6 +388,40 @@ START_TEST(node_of_another_kind_excuses_no_drain)
 }
 END_TEST
 
+/* The drain of node 2 relies on node 8, the other SSD of its zone, which is then replaced by a hard disk. */
+static void replace_with_another_kind(int survive)
+{
+    uint64_t old;
+
+    scene.zones = 3;
+    archive = stripes_start((struct stripes_setup){.k = 2, .m = 1, .spares = 2, .separate = true, .manual = true});
+    ino = file_create("file", BLOCKS);
+    set_kind(7, DISK_SSD);
+    set_kind(8, DISK_SSD);
+    old = cluster_store_of(scene.c, 8);
+    node_lose_disk(8);
+    AWAIT(status_find_node(leader_status(), 8)->state == NODE_DOWN && holds_nothing(8));
+    run(NODE_DRAIN, 2, survive, NULL);
+    store_boot(node_at(8));
+    AWAIT(cluster_store_of(scene.c, 8) != old && classes_kind_of(fsm_classes(leader_state()), cluster_store_of(scene.c, 8)) == DISK_HDD);
+    run_ms(RETRIES_MS);
+    ck_assert(most_in_a_zone(false) == 1 && chunks_on(2) == 1 && reports(PROBLEM_MOVES_WITHHELD, "fewer failures"));
+    run(NODE_DRAIN, 2, 1, NULL);
+    AWAIT(holds_nothing(2) && chunks_on(2) == 0);
+}
+
+START_TEST(replacement_of_another_kind_releases_no_drain)
+{
+    replace_with_another_kind(NOTHING);
+}
+END_TEST
+
+START_TEST(drain_gives_up_no_more_than_was_confirmed)
+{
+    replace_with_another_kind(2);
+}
+END_TEST
+
 /* Every node is a machine of its own, so the crowded zone says nothing about machines and disks. */
 START_TEST(acceptance_gives_up_only_what_is_lacking)
 {
@@ -423,6 +457,7 @@ int main(void)
         former_replica_of_another_kind_stays, status_explains_a_drain_that_keeps_former_replicas,
         drain_of_former_replicas_needs_a_confirmation, removal_that_releases_former_replicas_needs_a_confirmation,
         node_of_another_kind_excuses_no_drain, acceptance_gives_up_only_what_is_lacking, unrecorded_promise_is_kept,
+        replacement_of_another_kind_releases_no_drain, drain_gives_up_no_more_than_was_confirmed,
     };
 
     return cases_run("promises", tests, ARRAY_SIZE(tests));

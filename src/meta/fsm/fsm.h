@@ -386,6 +386,7 @@ struct fsm_store {
     uint32_t node;
     uint32_t state; /* enum store_state */
     uint32_t admin; /* enum store_admin */
+    uint32_t drain_keeps; /* up to how many losses its drain must let replicas survive (PROTOCOL 6.14); 0 if it is not drained */
     uint64_t start, run;
     uint64_t capacity;
     uint64_t gc_cursor;

@@ -55,7 +55,7 @@ void store_save(struct fsm *f, const struct fsm_store *st)
 
     put_u8(&b, FSM_FORMAT_VERSION);
     put_u8(&b, (uint8_t)st->state);
-    put_u8(&b, (uint8_t)(st->served | st->admin << 1));
+    put_u8(&b, (uint8_t)(st->served | st->admin << 1 | st->drain_keeps << 4));
     put_u8(&b, (uint8_t)zone);
     put_u32(&b, st->node);
     put_u64(&b, st->start);
@@ -76,7 +76,8 @@ bool store_decode(struct fsm_store *st, struct slice row)
     st->state = get_u8(&g);
     bits = get_u8(&g);
     st->served = bits & 1;
-    st->admin = bits >> 1;
+    st->admin = bits >> 1 & 7;
+    st->drain_keeps = bits >> 4;
     zone = get_u8(&g);
     st->node = get_u32(&g);
     st->start = get_u64(&g);
@@ -325,6 +326,7 @@ static void register_store(struct fsm *f, const struct store_register_req *req)
     store_save(f, st);
     if (old) {
         st->admin = old->admin;
+        st->drain_keeps = old->drain_keeps;
         store_save(f, st);
         map_touch(f);
         store_replace(f, old, req->store);
@@ -365,6 +367,7 @@ static int take_back(struct fsm *f, struct fsm_store *st)
     map_touch(f);
     if (other) {
         st->admin = other->admin;
+        st->drain_keeps = other->drain_keeps;
         store_replace(f, other, st->store);
     }
     store_save(f, st);
@@ -407,6 +410,17 @@ static bool others_suffice(const struct fsm *f, const struct fsm_store *leaving)
     return fsm_tables_fit_without(f, leaving->store, others, false);
 }
 
+/* A confirmation also releases the drains that are waiting, because the leader has judged it as if they had ended. */
+static void drains_accept(struct fsm *f, uint32_t losses)
+{
+    for (struct fsm_store *st = f->stores; st < f->stores + f->n_stores; st++) {
+        if (st->drain_keeps > losses) {
+            st->drain_keeps = losses;
+            store_save(f, st);
+        }
+    }
+}
+
 int op_store_admin(struct fsm *f, const struct node_admin_req *cmd)
 {
     struct fsm_store *st = store_of_node(f, cmd->node);
@@ -421,6 +435,8 @@ int op_store_admin(struct fsm *f, const struct node_admin_req *cmd)
         return -TC_E_BUSY;
     for (uint32_t i = 0; i < cmd->promises.n; i++)
         layout_lower_promise(f, cmd->promises.items[i].id, cmd->promises.items[i].survives);
+    if (cmd->accepts)
+        drains_accept(f, cmd->accepts - 1);
     if (cmd->admin == STORE_REMOVE) {
         st->state = STORE_REPLACED;
         map_touch(f);
@@ -431,6 +447,9 @@ int op_store_admin(struct fsm *f, const struct node_admin_req *cmd)
     if (st->admin == cmd->admin)
         return 0;
     st->admin = cmd->admin;
+    st->drain_keeps = 0;
+    if (cmd->admin == STORE_DRAIN && fsm_level(f) >= LEVEL_POSIX)
+        st->drain_keeps = cmd->accepts ? MIN(cmd->accepts - 1, (uint32_t)PG_VOTERS_MAX) : PG_VOTERS_MAX;
     store_save(f, st);
     effect_add(f, FSM_STORE_CHANGED, 0, st->store);
     return 0;

@@ -27,6 +27,7 @@ struct placement_store {
     bool awaited; /* It is down, but not yet for so long that its groups would be rebuilt. */
     bool stocked; /* It may have replicas, even of groups that it has left. */
     bool gone;    /* It has been replaced or removed, and so deletes nothing if it returns. */
+    uint8_t drain_keeps; /* as in struct fsm_store */
     uint64_t device; /* as in struct site */
 };
 
@@ -143,6 +144,8 @@ bool *placement_members(const struct placement_task *t);
  * nodes that have been given up: for a layout its working @members, and otherwise all that are not gone, since they may have replicas.
  */
 struct survival placement_best(const struct placement_task *t, const struct placement_seat *seats, const bool *members, bool with_leaving);
+/* The promise of the placement table: what the nodes that stay allow, or more while a drain has not been confirmed to lower it that far. */
+struct survival placement_promise(const struct placement_task *t, const struct placement_seat *seats, const bool *members);
 
 struct placement_move {
     uint32_t pg;

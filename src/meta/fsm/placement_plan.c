@@ -481,7 +481,7 @@ static void find_promise(const struct planner *p)
 {
     bool *members = p->t->parity ? NULL : placement_members(p->t);
 
-    p->plan->promised = members ? placement_best(p->t, p->seats, members, false) : p->t->promised;
+    p->plan->promised = members ? placement_promise(p->t, p->seats, members) : p->t->promised;
     free(members);
 }
 

@@ -102,7 +102,9 @@ bool *placement_members(const struct placement_task *t)
     return members;
 }
 
-struct survival placement_best(const struct placement_task *t, const struct placement_seat *seats, const bool *members, bool with_leaving)
+/* Unless @losses is 0, a drained node also counts if it still has replicas, and its drain must let them survive that many losses. */
+static struct survival best_of(const struct placement_task *t, const struct placement_seat *seats, const bool *members, bool with_leaving,
+                               uint32_t losses)
 {
     struct domains *candidates = tc_calloc(t->n_stores + 1, sizeof(*candidates));
     struct survival best;
@@ -112,8 +114,9 @@ struct survival placement_best(const struct placement_task *t, const struct plac
         const struct placement_store *node = &t->stores[i];
         const bool stays = node->foreign ? members[i] || (!t->parity && node->stocked) : node->role != PLACEMENT_OUT || node->lost;
         const bool leaves = t->parity ? members[i] && placement_serves(node) : !node->foreign && !node->gone;
+        const bool waits = losses && node->drain_keeps >= losses && (members[i] || node->stocked);
 
-        if (stays || (with_leaving && leaves))
+        if (stays || waits || (with_leaving && leaves))
             candidates[n++] = seat_domains(&seats[i]);
     }
     best = survival_best(candidates, n, t->n, members_needed(t));
@@ -121,4 +124,21 @@ struct survival placement_best(const struct placement_task *t, const struct plac
     if (!t->parity) /* The planner does not separate the replicas on one machine by their devices. */
         best.disks = best.machines;
     return best;
+}
+
+struct survival placement_best(const struct placement_task *t, const struct placement_seat *seats, const bool *members, bool with_leaving)
+{
+    return best_of(t, seats, members, with_leaving, 0);
+}
+
+/* A drain was judged by the nodes of that time. One of those may since have been replaced by a disk that this table cannot use. */
+struct survival placement_promise(const struct placement_task *t, const struct placement_seat *seats, const bool *members)
+{
+    struct survival promised = placement_best(t, seats, members, false);
+
+    for (uint32_t losses = 1; losses < t->n; losses++) {
+        if (!survival_keeps(promised, survival_uniform(losses)))
+            promised = survival_max(promised, survival_min(best_of(t, seats, members, false, losses), survival_uniform(losses)));
+    }
+    return promised;
 }

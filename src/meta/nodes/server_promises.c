@@ -55,6 +55,7 @@ int promises_judge_departure(struct meta_server *s, const struct node_admin_req 
     if (!st || !fsm_has_table(s->fsm) || (req->admin != STORE_DRAIN && req->admin != STORE_REMOVE) ||
         (st->admin == STORE_DRAIN && !req->accepts) || !TC_RULE(DRAINS_KEEP_PROMISE))
         return 0;
+    out->accepts = req->accepts;
     if (s->lead->layouts.in_flight || (fsm_level(s->fsm) < LEVEL_POSIX && !layouts_surveyed(s))) /* A promise may be about to rise. */
         return -TC_E_AGAIN;
     for (uint32_t i = 0; i <= layout_count(c); i++) {

@@ -275,6 +275,7 @@ void placement_describe(struct meta_server *s, const struct fsm_store *st, struc
     ret->gone = st->state == STORE_REPLACED;
     ret->lost = ret->role == PLACEMENT_OUT && !ret->gone && st->admin != STORE_DRAIN;
     ret->awaited = !ret->alive && !ret->failing && !ret->gone && silent_ms(s, st->store) < s->cfg.store_down_ms + s->cfg.rebuild_after_ms;
+    ret->drain_keeps = !ret->gone && TC_RULE(DRAINS_KEEP_PROMISE) ? (uint8_t)st->drain_keeps : 0;
     ret->stocked = !h || h->heard_at < s->lead->began || h->chunks;
 }
 
