@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Directories of stores in wrong places: given to another node, copied and started twice, started again after the node was
 removed. None of them takes part, each ends and says why, and nothing changes for the store that is in its place."""
-import json, os, shutil, sys
+import glob, json, os, shutil, sys
 import suite
 from cluster import Cluster, Daemon, free_ports, need_fuse, program, wait_until
 
@@ -48,8 +48,42 @@ def elsewhere(c, n, data):
     return Daemon('other', [program('tercet-storage'), '--config=' + other, '--id=%d' % n], os.path.join(c.dir, 'log', 'other'))
 
 
+def last_intact_replica():
+    """Writes need both nodes. The old directory of node 2 returns in place of its successor, before and after node 1 becomes corrupt."""
+    with Cluster(metas=1, storages=2, cluster_conf='pg_count=16\nn=2\nw=2\nr=1\n') as c:
+        first, second, old = c.daemons['storage-1'], c.daemons['storage-2'], os.path.join(c.dir, 'old')
+        m = c.start().mount()
+        c.wait_healthy(60)
+        with open(m.path + '/file', 'wb') as f:
+            f.write(os.urandom(1 << 20))
+        m.umount()
+        second.stop()
+        os.rename(c.data('storage-2'), old)
+        os.mkdir(c.data('storage-2'))
+        replaced = node(c, 2)['store']
+        second.start()
+        wait_until('the replacement', lambda: node(c, 2)['store'] != replaced, 60)
+        c.wait_healthy(60)
+        second.stop()
+        shutil.rmtree(c.data('storage-2'))
+        os.rename(old, c.data('storage-2'))
+        second.start()
+        ends(second, 'you can move the files out')
+        first.stop()
+        chunk, = glob.glob(c.data('storage-1') + '/data/*/*')
+        with open(chunk, 'r+b') as f:
+            f.write(bytes(4096))
+        first.start()
+        c.tercet('scrub', check=False)
+        wait_until('the corruption is known', lambda: any('corrupt chunk' in p['what'] for p in c.problems()), 60)
+        second.start()
+        ends(second, 'Do NOT delete its files')
+        print('ok: a directory that may have the last intact replica is to be kept')
+
+
 def main():
     need_fuse()
+    last_intact_replica()
     with Cluster(metas=1, storages=4, cluster_conf='pg_count=64\n') as c:
         fourth = c.daemons.pop('storage-4')
         m = c.start().mount()

@@ -86,7 +86,7 @@ static uint64_t groups_lacking(struct meta_server *s, uint64_t store, bool whole
  * Counts the groups that lack a quorum. The member with the number @node cannot run beside the directory that asks, so a write quorum that
  * lacks only that member is no reason to keep the directory.
  */
-static uint64_t groups_stuck(struct meta_server *s, uint32_t node, uint64_t since)
+static uint64_t groups_stuck(struct meta_server *s, uint32_t node, bool whole, uint64_t since)
 {
     const struct fsm_store *successor = fsm_store_of_node(s->fsm, node);
     uint64_t stuck = 0;
@@ -96,7 +96,7 @@ static uint64_t groups_stuck(struct meta_server *s, uint32_t node, uint64_t sinc
         uint32_t up = 0, displaced = 0;
 
         for (unsigned v = 0; v < pg->n; v++) {
-            const bool good = copy_good(s, pg->voters[v], false, since);
+            const bool good = copy_good(s, pg->voters[v], whole, since);
 
             up += good;
             displaced += !good && successor && pg->voters[v] == successor->store;
@@ -325,11 +325,14 @@ static void answer_gone(struct meta_server *s, const struct request *q)
         server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL);
         return;
     }
-    stuck = groups_stuck(s, req->node, c->since);
+    stuck = groups_stuck(s, req->node, false, c->since);
 
     if (stuck)
         snprintf(why, sizeof(why), GONE ". Do NOT empty the directory: %llu %s groups have no quorum, and it may hold the only "
                  "replica of their data. Start the other storage nodes", (unsigned long long)stuck, c->kinds);
+    else if (groups_stuck(s, req->node, true, c->since))
+        snprintf(why, sizeof(why), GONE ". Do NOT delete its files: other nodes have corrupt or missing replicas, so it may hold the only "
+                 "intact ones. To return the node to service, move the files out to a safe place, or mount another disk");
     else
         snprintf(why, sizeof(why), GONE "; every %s group has a quorum without it. Unless data was lost with the node, you can "
                  "move the files out of its data directory to return it to service", c->kinds);
