@@ -17,7 +17,7 @@ ALLOWED: dict[str, list[str]] = {
     'They implement the iterator and the access to the table.': [
         'common/wire/groups.h', 'meta/fsm/fsm.h fsm_pg', 'meta/fsm/fsm_stores.c fsm_pg fsm_groups group_put'],
     'They store or send the table. Layouts have an encoding of their own.': [
-        'common/wire/map.c map_apply map_to_msg', 'meta/fsm/fsm_cluster.c map_groups fsm_map_without_classes', 'meta/fsm/fsm_pg_rows.c'],
+        'common/wire/map.c apply_newer map_to_msg', 'meta/fsm/fsm_cluster.c map_groups fsm_map_without_classes', 'meta/fsm/fsm_pg_rows.c'],
     'The planner gets one table at a time, which may be that of a layout.': [
         'meta/fsm/placement*.c', 'meta/server/server_placement.c table_take plan_take', 'meta/nodes/server_table_plans.c table_task'],
     'They read, write or reconcile the replicas of chunks.': [
