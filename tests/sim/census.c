@@ -101,7 +101,9 @@ static void add_truncation(struct census_file *f, const struct horizon *t)
 {
     uint32_t kept = 0;
 
-    for (const struct horizon *old = f->truncations; old < f->truncations + f->n; old++) {
+    for (uint32_t i = 0; i < f->n; i++) {
+        const struct horizon *old = &f->truncations[i];
+
         if (epoch_gen(old->epoch) != epoch_gen(t->epoch) || old->epoch > t->epoch || old->size < t->size)
             f->truncations[kept++] = *old;
     }
@@ -156,7 +158,9 @@ bool census_is_live(struct census *k, struct census_version *v, struct fsm *stat
     if (!v->settled || v->dead || is_obsolete(v))
         return false;
     f = read_truncations(k, state, ino);
-    for (const struct horizon *t = f->truncations; t < f->truncations + f->n; t++) {
+    for (uint32_t i = 0; i < f->n; i++) {
+        const struct horizon *t = &f->truncations[i];
+
         if (v->id.vepoch < t->epoch && offset >= t->size)
             v->hidden_from = MIN(v->hidden_from, epoch_gen(t->epoch));
     }
