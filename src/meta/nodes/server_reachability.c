@@ -56,7 +56,7 @@ bool store_reached(const struct meta_store *h)
 }
 
 /* Returns whether the node sends heartbeats but does not reply to probes. */
-static bool unreachable(struct meta_server *s, const struct meta_store *h)
+static bool is_unreachable(struct meta_server *s, const struct meta_store *h)
 {
     uint64_t heard = MAX(h->reach.answered, h->reach.since), now = env_now(s->env);
 
@@ -72,7 +72,7 @@ void reachability_problems(struct meta_server *s, struct meta_status *d)
         const struct meta_store *h = store_find_health(s, st[i].store);
         struct status_problem *p;
 
-        if (!h || st[i].state == STORE_REPLACED || !unreachable(s, h))
+        if (!h || st[i].state == STORE_REPLACED || !is_unreachable(s, h))
             continue;
         p = problem_add(d, PROBLEM_NODE_UNREACHABLE, st[i].node, "storage node %u sends heartbeats, but the leader (metadata server %u) "
                         "cannot reach it at %s", st[i].node, s->cfg.id, st[i].endpoint);
