@@ -41,6 +41,11 @@ jobs:
         with:
           fetch-depth: 0 # The compatibility tests build earlier releases.
           persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: packaging/install-gcc
       - uses: actions/cache@v5
         with:
           path: /var/cache/ci

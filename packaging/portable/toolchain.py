@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import IO
 
 GLIBC = '2.28'
-GCC = '14'
+GCC = {'amd64': '16', 'arm64': '15'}  # the same as in packaging/install-gcc
 MACHINES = {'amd64': 'x86_64', 'arm64': 'aarch64'}
 CONDA_PLATFORMS = {'amd64': 'linux-64', 'arm64': 'linux-aarch64'}
 # These are the flags of Debian's hardened builds, and the linker may drop what the programs do not use.
@@ -37,7 +37,7 @@ class Toolchain:
         self.cache, self.arch, self.prefix = cache, arch, prefix
         self.machine = MACHINES[arch]
         self.triplet = self.machine + '-conda-linux-gnu'
-        self.home = cache / f'gcc-{GCC}-glibc-{GLIBC}-{arch}'
+        self.home = cache / f'gcc-{GCC[arch]}-glibc-{GLIBC}-{arch}'
         self.sysroot = self.home / self.triplet / 'sysroot'
         self.cflags = [*CFLAGS, BRANCH_PROTECTION[arch], f'-isystem{prefix}/include']
         self.ldflags = [*LDFLAGS, f'-L{prefix}/lib']
@@ -50,7 +50,7 @@ class Toolchain:
         shutil.rmtree(self.home, ignore_errors=True)
         platform = CONDA_PLATFORMS[self.arch]
         run(log, 'micromamba', 'create', '--yes', '--quiet', '--prefix', self.home, '--override-channels', '--channel=conda-forge',
-            f'gxx_impl_{platform}={GCC}', f'sysroot_{platform}={GLIBC}')
+            f'gxx_impl_{platform}={GCC[self.arch]}', f'sysroot_{platform}={GLIBC}')
         # This compiler would make every program search the compiler's own directory for libraries.
         for specs in self.home.glob(f'lib/gcc/{self.triplet}/*/specs'):
             specs.unlink()
