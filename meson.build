@@ -3,9 +3,19 @@ project('tercet', 'c',
   version: '0.5.0',
   license: 'Apache-2.0',
   meson_version: '>=1.0',
-  default_options: ['c_std=gnu11', 'warning_level=2', 'buildtype=debugoptimized', 'b_ndebug=false'])
+  # Debian 12's Meson knows C23 only by its working name.
+  default_options: ['c_std=gnu2x', 'warning_level=2', 'buildtype=debugoptimized', 'b_ndebug=false'])
 
 cc = meson.get_compiler('c')
+# The releases for arm64 are cross-compiled, and their compiler is one version behind; see packaging/install-gcc.
+oldest_compilers = {'gcc': meson.is_cross_build() and host_machine.cpu_family() == 'aarch64' ? '15' : '16', 'clang': '22'}
+if cc.get_id() not in oldest_compilers or cc.version().version_compare('<' + oldest_compilers[cc.get_id()])
+  error('Tercet needs GCC 16 or Clang 22 or later, but this build directory uses', cc.get_id(), cc.version() + '.',
+        'Select another compiler with CC, and a new build directory.')
+endif
+if get_option('c_std') not in ['gnu2x', 'gnu23']
+  error('Tercet is written in C23, but this build directory uses', get_option('c_std') + '. Run meson configure -Dc_std=gnu2x in it.')
+endif
 add_project_arguments('-D_GNU_SOURCE', language: 'c')
 add_project_arguments(cc.get_supported_arguments(
   '-Wshadow', '-Wconversion', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wvla', '-Wundef',

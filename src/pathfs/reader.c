@@ -137,6 +137,7 @@ static ssize_t next_of_tail(struct pathfs_reader *rd, const char **ret_data)
     if (rd->off >= rd->node.size)
         return -TC_E_NODATA;
     len = MIN(rd->end, rd->node.size) - rd->off;
+    // NOLINTNEXTLINE(clang-analyzer-core.NullPointerArithm): only a reader with a tail gets here
     *ret_data = rd->tail + (rd->tail_len - (rd->node.size - rd->off));
     rd->off += len;
     return (ssize_t)len;

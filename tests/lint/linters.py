@@ -17,6 +17,7 @@ sys.path.append(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 import pass_cache  # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+CLANG_TIDY = 'clang-tidy-22'
 TIDY = '-*,bugprone-*,clang-analyzer-*,clang-diagnostic-reserved-*,' + ','.join('-' + check for check in (
     'bugprone-reserved-identifier',  # -Wreserved-identifier does the same, without searching the system headers
     'bugprone-dangling-handle', 'clang-analyzer-*cplusplus.*', 'clang-analyzer-webkit.*',  # for C++
@@ -26,14 +27,19 @@ TIDY = '-*,bugprone-*,clang-analyzer-*,clang-diagnostic-reserved-*,' + ','.join(
     'bugprone-sizeof-expression', 'bugprone-branch-clone', 'bugprone-not-null-terminated-result',  # taken for mistakes
     'clang-analyzer-security.insecureAPI.strcpy',  # lint.py has the list of banned calls
     'clang-analyzer-security.insecureAPI.DeprecatedOrUnsafeBufferHandling',  # wants Annex K, which glibc has not
-    # The following checks are newer than clang-tidy 14.
     'bugprone-casting-through-void', 'bugprone-multi-level-implicit-pointer-conversion',  # container_of() and free(list)
     'bugprone-assignment-in-if-condition', 'bugprone-inc-dec-in-conditions',  # ordinary C
     'clang-analyzer-optin.core.EnumCastOutOfRange',  # enums serve as bit masks
     'clang-analyzer-unix.StdCLibraryFunctions',  # does not know that poll() reports no events for descriptor -1
+    'clang-analyzer-security.ArrayBound',  # takes container_of() for an access before the start of a member
+    'bugprone-unchecked-string-to-number-conversion',  # bans atoi() and sscanf(), also for text that the kernel wrote
+    'bugprone-command-processor', 'bugprone-random-generator-seed',  # tests use system() and fixed seeds
 ))
 # The analyzer gives up on a function after this many steps, which makes it four times as fast as by default.
 STEPS = ['-extra-arg=' + arg for arg in ('-Xclang', '-analyzer-config', '-Xclang', 'max-nodes=40000')]
+# The analyzer does not know the builtin behind C23's va_start(), and would consider every va_list uninitialized.
+VA_START = '-extra-arg=-D__builtin_c23_va_start(ap,...)=__builtin_va_start(ap,0)'
+CONFIG = '--config={CheckOptions: {bugprone-unused-return-value.AllowCastToVoid: true}}'
 INCLUDED = re.compile(r'^\.+ (.*)\n', re.M)  # how the compiler's option -H reports a header
 
 
@@ -77,8 +83,8 @@ def tsc(paths: list[str]) -> list[str]:
 
 
 def copy_compile_commands(build: str, target: str) -> dict[str, str]:
-    """Keeps one command for each file. Otherwise clang-tidy would analyze a file once for every program that contains it, and version 14
-    does not recognize va_start() the second time. Returns the commands by the real paths of their files."""
+    """Keeps one command for each file. Otherwise clang-tidy would analyze a file once for every program that contains it. Returns the
+    commands by the real paths of their files."""
     with open(build + '/compile_commands.json', encoding='utf-8') as f:
         commands = {command['file']: command for command in json.load(f)}
     with open(target + '/compile_commands.json', 'w', encoding='utf-8') as f:
@@ -91,8 +97,8 @@ def clang_tidy(build: str, sources: list[str], headers: list[str]) -> list[str]:
     headers are exempt. A source that has passed is checked again only if it, a header, its compile command or the linter has changed."""
     header_filter = '(^|/)(%s)$' % '|'.join(path.replace('.', r'\.') for path in headers)
     included: set[str] = set()
-    options = ['--quiet', '-checks=' + TIDY, *STEPS, '-extra-arg=-Wreserved-identifier', '-extra-arg=-H']
-    linter = [pass_cache.program(shutil.which('clang-tidy')), options, pass_cache.content(__file__)]
+    options = ['--quiet', CONFIG, '-checks=' + TIDY, *STEPS, VA_START, '-extra-arg=-Wreserved-identifier', '-extra-arg=-H']
+    linter = [pass_cache.program(shutil.which(CLANG_TIDY)), options, pass_cache.content(__file__)]
     began = time.time()
 
     @functools.cache
@@ -106,7 +112,7 @@ def clang_tidy(build: str, sources: list[str], headers: list[str]) -> list[str]:
         if known is not None and all(state(header) == recorded for header, recorded in known.items()):
             included.update(known)
             return []
-        r = execute(['clang-tidy', '-p', database, '-header-filter=' + header_filter, *options, path])
+        r = execute([CLANG_TIDY, '-p', database, '-header-filter=' + header_filter, *options, path])
         used = INCLUDED.findall(r.stderr)
         included.update(used)
         # A file that was edited during this run may have been checked with other content than its digest describes.

@@ -57,7 +57,7 @@ def checks(paths: list[str], build: str) -> dict[str, Callable[[], list[str]]]:
         'shellcheck': lambda: linters.shellcheck(written_in(paths, ('.sh', '.bash'), b'(ba|da)?sh')),
         'eslint': lambda: linters.eslint(ending('.js')),
         'tsc': lambda: linters.tsc([path for path in ending('.js', '.d.ts') if path.startswith(DASHBOARD)]),
-        'clang-tidy': lambda: linters.clang_tidy(build, ending('.c'), ending('.h')),
+        linters.CLANG_TIDY: lambda: linters.clang_tidy(build, ending('.c'), ending('.h')),
     }
 
 

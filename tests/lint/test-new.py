@@ -12,9 +12,10 @@ import tempfile
 from unittest import mock
 
 import linters
+from linters import CLANG_TIDY
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-LINTERS = ['flake8', 'mypy', 'shellcheck', 'eslint', 'tsc', 'clang-tidy']
+LINTERS = ['flake8', 'mypy', 'shellcheck', 'eslint', 'tsc', CLANG_TIDY]
 MACRO = '#define TWICE_@(x) x * 2\n'
 # Each row has a file name, faulty content, and the linter that must report it. "@" stands for "old" or "new".
 FAULTS = [
@@ -27,10 +28,11 @@ FAULTS = [
     ('src/gateway/web/@-unused.js', 'const unused = 1;\nexport {};\n', 'eslint'),
     ('src/gateway/web/@-type.js', '/** @type {number} */\nexport const n = "one";\n', 'tsc'),
     ('src/gateway/web/@-untyped.js', 'export const twice = n => 2 * n;\n', 'tsc'),
-    ('src/@-null.c', 'int f(void)\n{\n    int *p = 0;\n    return *p;\n}\n', 'clang-tidy'),
-    ('tests/@-macro.c', MACRO, 'clang-tidy'),
-    ('src/@-included.h', MACRO, 'clang-tidy'),
-    ('src/@-alone.h', MACRO, 'clang-tidy'),  # No new C file includes it.
+    ('src/@-null.c', 'int f(void)\n{\n    int *p = 0;\n    return *p;\n}\n', CLANG_TIDY),
+    ('src/@-variadic.c', '#include <stdarg.h>\nint f(int n, ...)\n{\n    va_list ap;\n    return va_arg(ap, int);\n}\n', CLANG_TIDY),
+    ('tests/@-macro.c', MACRO, CLANG_TIDY),
+    ('src/@-included.h', MACRO, CLANG_TIDY),
+    ('src/@-alone.h', MACRO, CLANG_TIDY),  # No new C file includes it.
 ]
 
 
@@ -88,8 +90,8 @@ def broken_linters():
         assert failing(results) == LINTERS and all(reason in text for text in results.values()), results
     for name in LINTERS:
         install(name, 'exit 0')
-    install('clang-tidy', 'case "$*" in *user.c) kill -KILL $$; esac')  # one run among several
-    assert failing(check(PATH=path)) == ['clang-tidy']
+    install(CLANG_TIDY, 'case "$*" in *user.c) kill -KILL $$; esac')  # one run among several
+    assert failing(check(PATH=path)) == [CLANG_TIDY]
     for name in LINTERS:
         os.remove('fake/' + name)
     assert failing(check(PATH=path, CI='true')) == LINTERS
@@ -98,7 +100,7 @@ def broken_linters():
 
 def planted_faults():
     results = check()
-    assert 'Parsing error' not in results['eslint'] and 'clang-diagnostic-error' not in results['clang-tidy'], results
+    assert 'Parsing error' not in results['eslint'] and 'clang-diagnostic-error' not in results[CLANG_TIDY], results
     for name, _, linter in FAULTS:
         if '# SKIP' in results[linter]:
             print('SKIP: %s is not installed: tools/install-deps --tests' % linter)
@@ -133,5 +135,5 @@ with tempfile.TemporaryDirectory() as directory:
     make_repository()
     broken_linters()
     planted_faults()
-    if shutil.which('clang-tidy'):
+    if shutil.which(CLANG_TIDY):
         recorded_passes()

@@ -175,6 +175,7 @@ static void expand(const void *state, unsigned off, struct explorer *x)
         return;
     }
     swap(s, off, x);
+    // NOLINTNEXTLINE(bugprone-too-small-loop-variable): the bound is a small constant
     for (n.step = OFFER; n.wanted < PLACES; n.wanted++) {
         if (!may_start(&n, off))
             model_violation(x, "the node refuses its own halves");

@@ -76,6 +76,7 @@ static void lock(const struct state *s, unsigned off, struct explorer *x)
 
     if ((s->lease && !(off & OFF_LEASE)) || (s->delegation && !(off & OFF_DELEGATION)) || (s->unclean && !(off & OFF_CLEAN)))
         return;
+    // NOLINTNEXTLINE(bugprone-too-small-loop-variable): the bound is a small constant
     for (n.until = MAX(s->clock + 1, off & OFF_EXTEND ? 0 : s->until); n.until <= TIMES; n.until++) {
         n.promised = MAX(s->promised, n.until);
         model_emit(x, &n, "the file is locked until %u", n.until);

@@ -435,7 +435,7 @@ static void tool_on_timer(struct env_timer *t)
 {
     struct tool *tool = container_of(t, struct tool, timer);
     struct cluster *c = tool->c;
-    static const uint8_t ids[2][16] = {"simulatedcluster", "anothersimulated"}, key[16] = "keyofthecookies!";
+    [[gnu::nonstring]] static const uint8_t ids[2][16] = {"simulatedcluster", "anothersimulated"}, key[16] = "keyofthecookies!";
     struct member_info members[METAS_MAX];
     char endpoints[METAS_MAX][32];
     struct genesis g = {.cluster = {ids[tool->foreign], 16}, .name = wire_str_of("sim"), .n = c->opt.n, .w = c->opt.w, .r = c->opt.r,

@@ -262,6 +262,7 @@ static void verify(struct stripe_oracle *o, struct fsm *state, struct known_stri
     for (uint32_t i = 0; i < st->header.n_blocks && st->verified; i++) {
         const struct seen_version *v = span_find(&span, &st->versions[i]);
 
+        // NOLINTNEXTLINE(clang-analyzer-core.UndefinedBinaryOperatorResult): stripe_read() has set the sum of every block
         st->verified = !v || v->sum == sums[i];
     }
     if (!st->verified)

@@ -523,6 +523,7 @@ static int send_malformed(struct fiber *f, struct node_call *call)
                                                .class_id = wrong & 8 ? UINT64_MAX : archive};
         struct rpc_query q = {.payload = wrong & 64 ? fiber_own_buf(f, buf_copy("x", 1)) : NULL, .retry_ns = NS_PER_MS};
 
+        // NOLINTNEXTLINE(bugprone-too-small-loop-variable): the bound is a small constant
         for (q.type = MSG_FRAGMENT_LIST; q.type <= MSG_SPAN_ENCODE; q.type++) {
             if (q.type == MSG_FRAGMENT_PUT && req.flags && !req.header.n && !q.payload && req.group == group && !req.id.position)
                 continue; /* This is a valid request for a placeholder without a header (PROTOCOL 23.8). */

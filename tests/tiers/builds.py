@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from table import Invalid
 
+CLANG = 'clang-22'
 # A heap of huge pages saves page faults. Tests keep the default tcache, because MALLOC_PERTURB_ does not overwrite blocks in it.
 HUGE_HEAP = 'glibc.malloc.hugetlb=1:glibc.malloc.top_pad=0x1000000'
 
@@ -45,15 +46,16 @@ def linker(name: str) -> str:
 
 def address_sanitizer() -> Variant:
     """This build uses a second compiler where there is one, and also has the rule switches. The flags halve its compile time."""
-    flags, compiler = '-g1 -fno-sanitize-recover=all', {}
-    if shutil.which('clang'):
+    flags, compiler, link = '-g1 -fno-sanitize-recover=all', {}, linker('gold')
+    if shutil.which(CLANG):
         flags += ' -mllvm -fast-isel'
-        compiler = {'CC': 'ccache clang' if shutil.which('ccache') else 'clang',
+        link = linker('lld-22')
+        compiler = {'CC': 'ccache ' + CLANG if shutil.which('ccache') else CLANG,
                     'GLIBC_TUNABLES': HUGE_HEAP + ':glibc.malloc.tcache_count=1000'}
     options = ['-Db_sanitize=address,undefined', '-Db_lundef=false', '-Dtest_rules=true', '-Doptimization=1', '-Dc_args=' + flags]
     fewer_rounds = {'TC_SEEDS': '2', 'TC_REPLICA_SEEDS': '2', 'TC_RAFT_SEEDS': '200', 'TC_FSM_RUNS': '2', 'TC_WORLD_SEEDS': '3',
                     'TC_LIAR_SEEDS': '3', 'TC_LAYOUTS': '20'}
-    return Variant('build-asan', [*options, linker('lld')], compiler, {
+    return Variant('build-asan', [*options, link], compiler, {
         'ASAN_OPTIONS': 'detect_leaks=1:abort_on_error=1', 'UBSAN_OPTIONS': 'print_stacktrace=1:halt_on_error=1', **fewer_rounds}, 8)
 
 

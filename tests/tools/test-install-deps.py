@@ -19,10 +19,11 @@ def lookup(argument, values):
     return 'case %s in %s *) exit 1;; esac' % (argument, ' '.join('%s) echo "%s";;' % item for item in values.items()))
 
 
-def run(available, present=None, installed=(), debian=True):
+def run(available, present=None, installed=(), debian=True, gcc='16.2.0'):
     """Returns the exit status, the output, and the arguments of apt-get install. apt knows no versions until it is updated."""
     with tempfile.TemporaryDirectory() as work:
         programs = {'id': 'echo 0', 'meson': lookup('meson', present or {}), 'pkg-config': lookup('$2', present or {})}
+        programs['cc'] = 'echo ' + gcc
         if debian:
             policy = lookup('$2', {name: '  Candidate: ' + version for name, version in available.items()})
             programs.update({'dpkg-query': ''.join('echo "installed %s, "\n' % name for name in installed),
@@ -89,6 +90,10 @@ def main():
     status, output, installs = run(JAMMY, old, everything)
     assert status == 1 and not installs and 'libfuse3-dev 3.14 is needed' in output, output
     assert run(NOBLE, old, everything)[2][-1:] == ['libfuse3-dev'], 'an old package is upgraded'
+
+    status, output, installs = run({**NOBLE, 'gcc': '4:13.2.0-7ubuntu1'}, PRESENT, everything, gcc='13')
+    assert status == 1 and not installs and 'gcc 16 is needed, but 13.2.0' in output and 'packaging/install-gcc' in output, output
+    assert run({**NOBLE, 'gcc': '4:13.2.0-7ubuntu1'}, PRESENT, everything) == (0, '', []), 'a compiler from elsewhere counts'
 
     status, output, _ = run({}, old, debian=False)
     assert status == 1 and 'but 3.9.4 is installed' in output and 'portable client' in output, output

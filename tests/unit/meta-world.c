@@ -227,7 +227,7 @@ static void ignore(void *arg, uint64_t peer, struct buf *head, struct buf *paylo
 
 static void format(void)
 {
-    static const uint8_t id[16] = "a test's cluster", key[16] = "keyofthecookies!";
+    [[gnu::nonstring]] static const uint8_t id[16] = "a test's cluster", key[16] = "keyofthecookies!";
     struct member_info infos[MEMBERS];
     struct genesis g = {.cluster = {id, 16}, .name = wire_str_of("test"), .n = 3, .w = 2, .r = 2, .pg_count = placement_groups,
                         .siphash_key = {key, 16}, .time = 1700000000 * NS_PER_S, .stores = 3, .root_mode = 0755,

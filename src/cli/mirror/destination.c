@@ -349,6 +349,7 @@ static int replay_marks(struct destination *d)
     struct channel log;
     int r = destination_channel(d, "state/patch", O_RDONLY, &log);
 
+    // NOLINTNEXTLINE(clang-analyzer-unix.Stream): the stream is open if r is 0
     while (r == 0 && (uint64_t)ftello(log.in) < d->patch_bytes) {
         union frame frame;
         int type = channel_receive(&log, &frame);

@@ -283,7 +283,7 @@ static const char *when(uint64_t silent_ms, char out[32])
 /* The length of the host part of a client's name, such as "web1:/mnt/t". */
 static size_t host_len(const struct key_use *u)
 {
-    const char *colon = memchr(u->client.p ? u->client.p : "", ':', u->client.n);
+    const char *colon = u->client.p ? memchr(u->client.p, ':', u->client.n) : nullptr;
 
     return colon ? (size_t)(colon - u->client.p) : u->client.n;
 }

@@ -183,6 +183,7 @@ static void take_row(struct listed_stripe *st, uint32_t member, const struct fra
 {
     struct stripe_header h;
 
+    // NOLINTNEXTLINE(clang-analyzer-core.BitwiseShift): page_valid() has checked the position
     st->rows[member] |= (uint8_t)(1U << it->id.position);
     st->intact[member] |= (uint8_t)((unsigned)it->intact << it->id.position);
     st->salvaged = st->salvaged || it->salvaged;

@@ -252,6 +252,7 @@ static void unpack_extent(void *arg)
 
         if (b->in_stripe >= frame.first + frame.count) {
             frame = stripe_frame_of(&x->st->header, b->in_stripe);
+            // NOLINTNEXTLINE(clang-analyzer-core.NullPointerArithm): only an extent that has been read is unpacked
             plain = x->bytes + (frame.offset - x->first * BLOCK_SIZE);
             if (stripe_frame_compressed(frame))
                 plain = stripe_frame_unpack(frame, plain, unpacked) == 0 ? unpacked : NULL;

@@ -188,6 +188,7 @@ static void merge_item(const struct fetch *x, const struct buf *stored, size_t *
         const uint8_t *from = NULL;
 
         if (block_has_payload(block)) {
+            // NOLINTNEXTLINE(clang-analyzer-core.NullPointerArithm): @stored has the data of every such block
             from = stored->data + (*at)++ * BLOCK_SIZE;
         } else if (block->stub && x->rd.count) {
             from = x->status == -TC_E_AGAIN || x->rd.missing[b] ? NULL : x->rd.data->data + stubs * BLOCK_SIZE;
