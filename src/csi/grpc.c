@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <nghttp2/nghttp2.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -188,7 +189,7 @@ static bool parse_timeout(const char *text, uint64_t *ret_ns)
 
     if (digits == 0 || digits > 8 || !unit || text[digits + 1])
         return false;
-    if (__builtin_mul_overflow(strtoull(text, NULL, 10), unit_ns[unit - units], ret_ns))
+    if (ckd_mul(ret_ns, strtoull(text, NULL, 10), unit_ns[unit - units]))
         *ret_ns = UINT64_MAX;
     return true;
 }

@@ -4,6 +4,7 @@
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -40,7 +41,7 @@ static const char *skip_blanks(const char *s)
 static bool append_digits(uint64_t *value, const char *digits, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
-        if (__builtin_mul_overflow(*value, 10u, value) || __builtin_add_overflow(*value, (unsigned)(digits[i] - '0'), value))
+        if (ckd_mul(value, *value, 10u) || ckd_add(value, *value, (unsigned)(digits[i] - '0')))
             return false;
     }
     return true;
@@ -84,7 +85,7 @@ static bool multiply(const struct decimal *d, uint64_t unit, uint64_t *ret)
 {
     uint64_t part = unit / d->scale * d->fraction + (unit % d->scale * d->fraction + d->scale / 2) / d->scale;
 
-    return !__builtin_mul_overflow(d->whole, unit, ret) && !__builtin_add_overflow(*ret, part, ret);
+    return !ckd_mul(ret, d->whole, unit) && !ckd_add(ret, *ret, part);
 }
 
 /* Reads the letters of a unit, in lower case, with the blanks around them. A unit that is too long for @ret matches none. */
@@ -245,7 +246,7 @@ struct parsed parse_duration(const char *text, uint64_t unit_ns)
             return refuse(expected);
         if (unit->ns >= previous)
             return refuse("the units must be in descending order, as in 1d12h");
-        if (!multiply(&d, unit->ns, &part) || __builtin_add_overflow(total, part, &total))
+        if (!multiply(&d, unit->ns, &part) || ckd_add(&total, total, part))
             return refuse(TOO_LARGE);
         previous = unit->ns;
         ret.ambiguous = ret.ambiguous || unit->ns == 30 * NS_PER_DAY;
