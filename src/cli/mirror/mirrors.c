@@ -181,8 +181,8 @@ static int write_interval(const char *directory, uint64_t interval_s)
     int dir = mkdir(directory, 0755) < 0 && errno != EEXIST ? -1 : open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int r = dir < 0 ? mirror_fail_errno("cannot create %s", directory) : file_replace(dir, "interval.conf", text, strlen(text));
 
-    if (r == 0)
-        (void)fchmodat(dir, "interval.conf", 0644, 0); /* systemd warns about units that not everyone can read. */
+    if (r == 0 && fchmodat(dir, "interval.conf", 0644, 0) < 0) /* systemd warns about units that not everyone can read. */
+        r = mirror_fail_errno("cannot change the mode of %s/interval.conf", directory);
     close_fd(&dir);
     free(text);
     return r;
