@@ -20,6 +20,7 @@ add_project_arguments('-D_GNU_SOURCE', language: 'c')
 add_project_arguments(cc.get_supported_arguments(
   '-Wshadow', '-Wconversion', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wvla', '-Wundef',
   '-Wno-string-conversion', # clang's; ASSERT(!"text")
+  '-fzero-init-padding-bits=all', # Without this, GCC's {0} clears only the first member of a union.
   '-fno-omit-frame-pointer'), language: 'c')
 if get_option('test_rules')
   add_project_arguments('-DTC_TEST_RULES_BUILD', language: 'c')

@@ -87,6 +87,8 @@ def copy_compile_commands(build: str, target: str) -> dict[str, str]:
     commands by the real paths of their files."""
     with open(build + '/compile_commands.json', encoding='utf-8') as f:
         commands = {command['file']: command for command in json.load(f)}
+    for command in commands.values():
+        command['command'] = command['command'].replace(' -fzero-init-padding-bits=all', '')  # Clang does not know this option.
     with open(target + '/compile_commands.json', 'w', encoding='utf-8') as f:
         json.dump(list(commands.values()), f)
     return {os.path.realpath(os.path.join(build, name)): command['command'] for name, command in commands.items()}
