@@ -55,6 +55,7 @@ jobs:
           trap 'rm "$key"' EXIT
           echo "${RELEASE_KEY:?this secret of the repository is not set}" >"$key"
           env -u RELEASE_KEY tools/release --key="$key"
+      - run: packaging/install-gcc
       - run: tools/test-release
       - uses: actions/upload-pages-artifact@v4
         with:

@@ -19,11 +19,11 @@ def lookup(argument, values):
     return 'case %s in %s *) exit 1;; esac' % (argument, ' '.join('%s) echo "%s";;' % item for item in values.items()))
 
 
-def run(available, present=None, installed=(), debian=True, gcc='16.2.0'):
+def run(available, present=None, installed=(), debian=True, cc='gcc 16.2.0'):
     """Returns the exit status, the output, and the arguments of apt-get install. apt knows no versions until it is updated."""
     with tempfile.TemporaryDirectory() as work:
         programs = {'id': 'echo 0', 'meson': lookup('meson', present or {}), 'pkg-config': lookup('$2', present or {})}
-        programs['cc'] = 'echo ' + gcc
+        programs['cc'] = lookup('$1', {'--version': cc, '-dumpversion': cc.split()[1]}) if cc else 'exit 127'
         if debian:
             policy = lookup('$2', {name: '  Candidate: ' + version for name, version in available.items()})
             programs.update({'dpkg-query': ''.join('echo "installed %s, "\n' % name for name in installed),
@@ -49,7 +49,7 @@ def beside_another_apt(lock, patience):
             Path(work, name).touch()
         Path(work, 'conf').write_text(f'Dir "{work}"; Dir::State::status "{work}/var/lib/dpkg/status";')
         apt = f'case "$*" in *update) verb=update;; *) verb=install;; esac\n{shutil.which("apt-get")} $verb && echo $verb >>{work}/calls'
-        for name, text in {'id': 'echo 0', 'dpkg-query': '', 'meson': 'exit 1', 'apt-cache': '', 'apt-get': apt}.items():
+        for name, text in {'id': 'echo 0', 'cc': 'echo 16', 'dpkg-query': '', 'meson': 'exit 1', 'apt-cache': '', 'apt-get': apt}.items():
             Path(work, 'bin', name).write_text('#!/bin/sh\n' + text + '\n')
             Path(work, 'bin', name).chmod(0o755)
         environment = {'PATH': work + '/bin:/usr/bin:/bin', 'APT_CONFIG': work + '/conf', 'TERCET_APT_WAIT': patience}
@@ -91,9 +91,11 @@ def main():
     assert status == 1 and not installs and 'libfuse3-dev 3.14 is needed' in output, output
     assert run(NOBLE, old, everything)[2][-1:] == ['libfuse3-dev'], 'an old package is upgraded'
 
-    status, output, installs = run({**NOBLE, 'gcc': '4:13.2.0-7ubuntu1'}, PRESENT, everything, gcc='13')
-    assert status == 1 and not installs and 'gcc 16 is needed, but 13.2.0' in output and 'packaging/install-gcc' in output, output
-    assert run({**NOBLE, 'gcc': '4:13.2.0-7ubuntu1'}, PRESENT, everything) == (0, '', []), 'a compiler from elsewhere counts'
+    for cc, reason in ('gcc 12', 'version 12'), ('clang 19.1.7', 'version 19.1.7'), ('', 'missing'):
+        for debian in True, False:
+            status, output, installs = run(NOBLE, cc=cc, debian=debian)
+            assert status == 1 and not installs and f"'cc' is {reason}" in output and 'packaging/install-gcc' in output, output
+    assert run(NOBLE, PRESENT, everything, cc='clang 22.1.8') == (0, '', [])
 
     status, output, _ = run({}, old, debian=False)
     assert status == 1 and 'but 3.9.4 is installed' in output and 'portable client' in output, output
