@@ -164,7 +164,7 @@ static uint64_t make(uint64_t parent, const char *name, uint32_t mode)
 
 static void format(void)
 {
-    uint8_t id[16] = "bench-namespace", key[16] = "siphash key here";
+    [[gnu::nonstring]] uint8_t id[16] = "bench-namespace", key[16] = "siphash key here";
     struct member_info member = {.id = 1, .endpoint = wire_str_of("tcp://here:1")};
     struct genesis g = {.cluster = {id, 16}, .name = wire_str_of("bench"), .n = 1, .w = 1, .r = 1, .pg_count = 1,
                         .members = {&member, 1}, .siphash_key = {key, 16}, .time = 1};
