@@ -36,6 +36,9 @@ def make_image(work: str) -> str:
     root = work + '/postgres'
     sh(shlex.join(['cp', '-a', DIRECTORY + '/root/var/lib/cluster/busybox', root]))
     sh(shlex.join(['cp', '-rL', '--parents', *programs, *modules, *libraries, top.replace('/lib/', '/share/'), root]))
+    for library in libraries:
+        if not library.startswith(('/lib', '/usr/lib')):  # The image has no ld.so.cache that could name other directories.
+            sh(shlex.join(['ln', '-s', library, root + '/usr/lib/']))
     sh('mkdir -p etc usr/share/zoneinfo && chmod 1777 tmp && ln -s %s bin/' % shlex.join(programs), cwd=root)
     write(root + '/etc/passwd', 'postgres:x:999:999::/tmp:/bin/sh\n')
     sh('tar -c --mode=a+rX -f ../postgres.tar .', cwd=root)
