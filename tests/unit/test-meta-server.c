@@ -526,7 +526,8 @@ START_TEST(transitions)
     }
     sim_run_until(s, in_ms(200));
     ck_assert_uint_eq(in_transition(), n - 1);
-    ck_assert_mem_eq(group(first).voters, pg.next, sizeof pg.next);
+    const struct map_pg moved = group(first);
+    ck_assert_mem_eq(moved.voters, pg.next, sizeof pg.next);
     beat_for(A, 1, 400);
     ck_assert_uint_le(in_transition(), 1); /* balance may ask for one */
 }

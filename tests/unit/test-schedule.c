@@ -405,8 +405,9 @@ START_TEST(for_room)
     while (fsm_schedule_spare(w.f, &cmd))
         ck_assert_int_eq(world_apply(&w, CMD_SCHEDULE, &cmd_schedule_schema, &cmd), 0);
     ck_assert_str_eq(names(), "mine 2026-12-18_1530");
-    ck_assert_uint_eq(fsm_early_expiry(w.f, EARLY_SNAPSHOT_SPACE, 0).count, 2);
-    ck_assert_str_eq(fsm_early_expiry(w.f, EARLY_SNAPSHOT_SPACE, 0).name, "2026-12-18_1430");
+    const struct early_expiry expiry = fsm_early_expiry(w.f, EARLY_SNAPSHOT_SPACE, 0);
+    ck_assert_uint_eq(expiry.count, 2);
+    ck_assert_str_eq(expiry.name, "2026-12-18_1430");
 }
 END_TEST
 
@@ -466,7 +467,8 @@ START_TEST(all_numbers_taken)
     ck_assert_ptr_null(strstr(names(), "2026-12-18_1430"));
     ck_assert_ptr_nonnull(strstr(names(), "2026-12-18_1530"));
     ck_assert_ptr_nonnull(strstr(names(), "2026-12-18_1630"));
-    ck_assert_str_eq(fsm_early_expiry(w.f, EARLY_SNAPSHOT_LIMIT, 0).name, "2026-12-18_1430");
+    const struct early_expiry expiry = fsm_early_expiry(w.f, EARLY_SNAPSHOT_LIMIT, 0);
+    ck_assert_str_eq(expiry.name, "2026-12-18_1430");
 }
 END_TEST
 
