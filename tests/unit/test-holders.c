@@ -239,7 +239,7 @@ static double capacity_within(struct limits most)
         }
     }
     for (uint32_t i = 0; i < n_nodes; i++)
-        fits = held[i] ? fmin(fits, (double)nodes[i].capacity * GROUPS / held[i]) : fits;
+        fits = held[i] ? fmin(fits, (double)nodes[i].capacity * (double)GROUPS / held[i]) : fits;
     return fits;
 }
 

@@ -134,7 +134,7 @@ static double table_capacity(void)
     ck_assert_uint_eq(misplaced, 0);
     for (uint32_t i = 0; i < n_disks; i++) {
         if (held[i])
-            fits = fmin(fits, disks[i].role == PLACEMENT_OUT ? 0 : (double)disks[i].capacity * PGS / held[i]);
+            fits = fmin(fits, disks[i].role == PLACEMENT_OUT ? 0 : (double)disks[i].capacity * (double)PGS / held[i]);
     }
     return fits;
 }
