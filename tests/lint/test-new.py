@@ -29,7 +29,7 @@ FAULTS = [
     ('src/gateway/web/@-type.js', '/** @type {number} */\nexport const n = "one";\n', 'tsc'),
     ('src/gateway/web/@-untyped.js', 'export const twice = n => 2 * n;\n', 'tsc'),
     ('src/@-null.c', 'int f(void)\n{\n    int *p = 0;\n    return *p;\n}\n', CLANG_TIDY),
-    ('src/@-variadic.c', '#include <stdarg.h>\nint f(int n, ...)\n{\n    va_list ap;\n    return va_arg(ap, int);\n}\n', CLANG_TIDY),
+    ('src/@-variadic.c', '#include <stdarg.h>\nint f(int n, ...)\n{\n    va_list a;\n    va_start(a);\n    return n;\n}\n', CLANG_TIDY),
     ('tests/@-macro.c', MACRO, CLANG_TIDY),
     ('src/@-included.h', MACRO, CLANG_TIDY),
     ('src/@-alone.h', MACRO, CLANG_TIDY),  # No new C file includes it.
@@ -55,7 +55,7 @@ def make_repository():
     plant('new')
     write('src/user.c', '#include "old-included.h"\n#include "new-included.h"\n')
     write('build/compile_commands.json', json.dumps([{'directory': os.path.abspath('build'), 'file': '../src/user.c',
-                                                      'command': 'cc -c ../src/user.c'}]))
+                                                      'command': 'cc -std=gnu23 -c ../src/user.c'}]))
 
 
 def check(**env):
