@@ -47,6 +47,9 @@ void recalls_fini(struct tc_client *c, struct inode *i)
 
 static void recall_ack(struct tc_client *c, struct recall *rc)
 {
+    /* This acknowledgement ends the read lease at the leader, so a reply that still names the grant must not revive it. */
+    if (!(rc->ino->held & (LEASE_S | LEASE_X)))
+        lease_refuse(rc->ino, rc->gterm, rc->gcount);
     lease_ack(c, rc, rc->ino->held);
     recall_free(c, rc);
 }
