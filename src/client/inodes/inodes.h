@@ -723,7 +723,8 @@ void lease_purged(void *arg); /* one invalidation of c->purges is done */
 void lease_lost(struct tc_client *c, struct inode *i, int error);
 void lease_get(struct tc_client *c, struct inode *i, uint32_t kind); /* ask for S or X; wakes i->wq */
 void lease_release(struct tc_client *c, struct inode *i); /* eviction, last close: give back what is held */
-void lease_queue_release(struct tc_client *c, uint64_t ino, uint64_t gterm, uint64_t gcount, uint32_t kind, uint32_t keep);
+/* Releases that grant soon. It is ignored from now on, because replies can name it until the release has arrived. */
+void lease_queue_release(struct tc_client *c, struct inode *i, uint64_t gterm, uint64_t gcount, uint32_t kind, uint32_t keep);
 void lease_refuse(struct inode *i, uint64_t gterm, uint64_t gcount); /* grants up to this one are not taken any more */
 void lease_end_unasked(struct tc_client *c, struct inode *i); /* give X back: downgrade or release */
 void lease_yield(struct tc_client *c, struct inode *i, bool to_writer); /* the same, for a client that is about to need it */

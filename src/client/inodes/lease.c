@@ -3,8 +3,8 @@
  * Leases: asking for S and X, taking grants, giving back (PROTOCOL section 3).
  * Recalls are in recall.c, commits in commit.c, the list after a failover in lease_list.c.
  *
- * One reference per inode is kept: the id of the newest grant, and the kinds held under it. When a new grant
- * has another id, the older id is released. X has a struct xlease as long as it is held.
+ * One reference per inode is kept: the id of the newest grant, and the kinds held under it. The leader has only one
+ * too, so a new read lease replaces the previous one without a release. X has a struct xlease as long as it is held.
  */
 #include "client/inodes/kernel_size.h"
 #include "client/takeover/session_resume.h"
@@ -322,8 +322,7 @@ static void s_decline(struct tc_client *c, struct inode *i, const struct grant *
         i->gcount = g->gcount;
         return;
     }
-    lease_refuse(i, g->gterm, g->gcount);
-    lease_queue_release(c, i->ino, g->gterm, g->gcount, g->kind, keep);
+    lease_queue_release(c, i, g->gterm, g->gcount, g->kind, keep);
     if (i->held & LEASE_S)
         lease_ended(c, i, keep);
     lease_set_held(i, LEASE_DECLINED, keep);
@@ -354,7 +353,7 @@ static bool dir_take_grant(struct tc_client *c, struct inode *d, const struct gr
     if (!holds_s_now(c, d) || !session_caching(&c->link) || d->phase != RECALL_IDLE) /* else what is known of names goes on */
         dir_drop(c, d);
     if (d->held)
-        lease_queue_release(c, d->ino, d->gterm, d->gcount, d->held, 0);
+        lease_queue_release(c, d, d->gterm, d->gcount, d->held, 0);
     lease_set_held(d, LEASE_GRANTED, LEASE_X);
     d->gterm = g->gterm;
     d->gcount = g->gcount;
@@ -378,7 +377,7 @@ static bool dir_take_grant(struct tc_client *c, struct inode *d, const struct gr
  *  - S or O while X is held: ignored, as X has all that they have.
  *  - It was recalled, or a newer answer has overtaken it: ignored.
  *  - S that comes during a recall, or between two generations: not used, and given back if nobody else does that.
- *  - Else it takes the place of what was held, which is given back.
+ *  - Else it takes the place of what was held.
  */
 bool lease_take_grant(struct tc_client *c, struct inode *i, const struct grant *g, const struct rpc *r, const struct attr *a)
 {
@@ -399,7 +398,7 @@ bool lease_take_grant(struct tc_client *c, struct inode *i, const struct grant *
             return false;
         }
         if (i->held && !same && !(i->held & LEASE_X))
-            lease_queue_release(c, i->ino, i->gterm, i->gcount, i->held, 0);
+            lease_queue_release(c, i, i->gterm, i->gcount, i->held, 0);
         if (i->x)
             lease_lost(c, i, -TC_E_IO); /* a newer epoch: what we held is over */
         i->write_refused = false;
@@ -428,8 +427,6 @@ bool lease_take_grant(struct tc_client *c, struct inode *i, const struct grant *
     }
     if (same && (i->held & g->kind))
         return g->kind == LEASE_S && counter_ok && holds_s_now(c, i);
-    if (i->held && !same)
-        lease_queue_release(c, i->ino, i->gterm, i->gcount, i->held, 0);
     if (!(i->held & LEASE_S))
         i->breaks++;
     lease_set_held(i, LEASE_GRANTED, g->kind | (i->asserted ? i->held & LEASE_S : 0));
@@ -475,9 +472,10 @@ static void release_send(struct env_timer *t)
     c->releases.n = 0;
 }
 
-void lease_queue_release(struct tc_client *c, uint64_t ino, uint64_t gterm, uint64_t gcount, uint32_t kind, uint32_t keep)
+void lease_queue_release(struct tc_client *c, struct inode *i, uint64_t gterm, uint64_t gcount, uint32_t kind, uint32_t keep)
 {
-    lease_batch_add(&c->releases, (struct lease_item){.ino = ino, .gterm = gterm, .gcount = gcount, .kind = kind, .keep = keep});
+    lease_refuse(i, gterm, gcount);
+    lease_batch_add(&c->releases, (struct lease_item){.ino = i->ino, .gterm = gterm, .gcount = gcount, .kind = kind, .keep = keep});
     if (!env_timer_armed(&c->release_timer))
         env_timer_set(c->env, &c->release_timer, env_now(c->env) + RELEASE_DELAY_NS);
 }
@@ -501,8 +499,7 @@ void lease_release(struct tc_client *c, struct inode *i)
     ASSERT(!i->x && !i->own);
     if (!i->held)
         return;
-    lease_refuse(i, i->gterm, i->gcount);
-    lease_queue_release(c, i->ino, i->gterm, i->gcount, i->held, 0);
+    lease_queue_release(c, i, i->gterm, i->gcount, i->held, 0);
     lease_ended(c, i, 0);
 }
 

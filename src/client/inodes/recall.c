@@ -516,10 +516,8 @@ static bool machine_step(struct tc_client *c, struct inode *i)
             return false;
         }
         /* A recall said again after its end: the leader does not learn of this by the ack. */
-        if ((i->held & LEASE_S) && !held_is_named(i)) {
-            lease_refuse(i, i->gterm, i->gcount);
-            lease_queue_release(c, i->ino, i->gterm, i->gcount, i->held, i->opens > 0 ? LEASE_O : 0);
-        }
+        if ((i->held & LEASE_S) && !held_is_named(i))
+            lease_queue_release(c, i, i->gterm, i->gcount, i->held, i->opens > 0 ? LEASE_O : 0);
         if (i->held)
             lease_ended(c, i, i->opens > 0 ? LEASE_O : 0);
         machine_finish(c, i);

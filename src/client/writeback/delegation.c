@@ -203,12 +203,10 @@ void delegation_ended(struct tc_client *c, struct inode *d, const struct stream_
     delegation_record_drop(c, d);
     lease_set_held(d, LEASE_ENDED, 0);
     /* It may have been revoked, which leaves no read lease. */
-    if (d->delegation.doubt || d->delegation.incarnation != c->link.incarnation || !session_valid(&c->link)) {
-        lease_refuse(d, res->gterm, res->gcount); /* If there is one, replies can name it until the release arrives. */
-        lease_queue_release(c, d->ino, res->gterm, res->gcount, LEASE_S, d->opens > 0 ? LEASE_O : 0);
-    } else if (res->recall) {
+    if (d->delegation.doubt || d->delegation.incarnation != c->link.incarnation || !session_valid(&c->link))
+        lease_queue_release(c, d, res->gterm, res->gcount, LEASE_S, d->opens > 0 ? LEASE_O : 0);
+    else if (res->recall)
         cacheable = lease_take_grant(c, d, &g, NULL, NULL);
-    }
     if (!cacheable) {
         inode_drop_attr(d);
         dir_drop(c, d);
