@@ -4,7 +4,7 @@
 explore_lib = static_library('explore', 'explore.c', include_directories: tests_inc, dependencies: [common_dep],
   c_args: ['-Wno-conversion'])
 foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay', 'guard', 'device-pair', 'replication', 'narrow', 'undo',
-                'notify', 'mount-holders', 'database', 'overtake',
+                'notify', 'mount-holders', 'database', 'overtake', 'late-grant',
                 'quorum', 'leader-lease', 'handoff', 'horizon', 'caching', 'outside', 'dentries', 'suspend', 'clocks',
                 'early-write', 'exclusive-rename', 'lock-turns', 'deadlock', 'name-log', 'replace', 'writeback', 'quota', 'credit',
                 'snapshots', 'snapshot-barrier', 'mirror', 'clones', 'expect', 'addresses', 'salvage', 'journal', 'evict', 'lost',
