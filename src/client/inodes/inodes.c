@@ -73,6 +73,7 @@ struct inode *inode_get(struct tc_client *c, uint64_t ino)
     i->ino = ino;
     i->c = c;
     i->drops = c->walk.drops;
+    i->write_granted = c->link.forgotten_change;
     memcpy(i->refused, c->refused, sizeof(i->refused));
     HASH_ADD(hh, c->inodes, ino, sizeof(ino), i);
     DL_APPEND2(c->lru, i, lru_prev, lru_next);

@@ -280,7 +280,8 @@ struct inode {
     bool attr_known;
     bool attr_cached;    /* as good as the lease */
     uint64_t min_change; /* of the last own finished mutation (2.5) */
-    uint64_t own_change; /* link.own_changes after that mutation */
+    uint64_t own_change; /* link.own_changes after that mutation, or after the grant of a write lease */
+    uint64_t write_granted; /* link.own_changes after that grant; for an inode that may have been evicted, an upper bound */
     uint64_t made_change; /* of a directory that we made: while it has it, it is empty */
 
     /* Only lease_state.c assigns these. */

@@ -298,6 +298,23 @@ static bool is_refused(const struct inode *i, uint64_t gterm, uint64_t gcount)
     return TC_RULE(GRANT_ID) && !grant_id_less(&i->refused[gcount >> 63], &id);
 }
 
+/* A write lease replaces every earlier grant at the leader, also those whose replies have not arrived. */
+static void write_lease_granted(struct tc_client *c, struct inode *i)
+{
+    i->write_granted = i->own_change = ++c->link.own_changes;
+}
+
+/*
+ * Whether the leader may have replaced this read lease by a grant of the other kind, whose ID cannot be compared with its own. A grant that
+ * a log entry has made is known to be current only in the reply that ends the write lease. @r is NULL if that was a delegation.
+ */
+static bool may_be_replaced(const struct inode *i, const struct grant *g, const struct rpc *r)
+{
+    if (!r)
+        return false;
+    return g->gcount & GCOUNT_MEMORY ? r->own_changes < i->write_granted : r->type != MSG_COMMIT;
+}
+
 /* An X that was recalled before we knew of it: given back at once. */
 static void x_decline(struct tc_client *c, const struct grant *g)
 {
@@ -350,6 +367,7 @@ static bool dir_take_grant(struct tc_client *c, struct inode *d, const struct gr
         return d->own == OWN_HELD;
     if (!c->writeback || !a || !r || (r->type != MSG_MAKE && r->type != MSG_LEASE_GET_X))
         return false;
+    write_lease_granted(c, d);
     if (!holds_s_now(c, d) || !session_caching(&c->link) || d->phase != RECALL_IDLE) /* else what is known of names goes on */
         dir_drop(c, d);
     if (d->held)
@@ -375,7 +393,7 @@ static bool dir_take_grant(struct tc_client *c, struct inode *d, const struct gr
  *  - It is another inode's, or of a session that is over: ignored.
  *  - X that is held already: nothing changes. X that was refused: given back. Any other X begins, in place of what was held.
  *  - S or O while X is held: ignored, as X has all that they have.
- *  - It was recalled, or a newer answer has overtaken it: ignored.
+ *  - It was recalled, or a newer grant may have overtaken it: ignored.
  *  - S that comes during a recall, or between two generations: not used, and given back if nobody else does that.
  *  - Else it takes the place of what was held.
  */
@@ -393,6 +411,7 @@ bool lease_take_grant(struct tc_client *c, struct inode *i, const struct grant *
     if (g->kind == LEASE_X) {
         if (i->x && (i->x->rec->epoch >= g->epoch || !a))
             return same && counter_ok;
+        write_lease_granted(c, i);
         if (is_refused(i, g->gterm, g->gcount) || !a) {
             x_decline(c, g);
             return false;
@@ -420,6 +439,8 @@ bool lease_take_grant(struct tc_client *c, struct inode *i, const struct grant *
         return false; /* the leader has ended it, or is gone */
     if (!same && i->held && g->gterm == i->gterm && (g->gcount & i->gcount & GCOUNT_MEMORY) && g->gcount < i->gcount)
         return false; /* answers overtook each other: the leader's reference bears the id that we have */
+    if (!(same && (i->held & g->kind)) && may_be_replaced(i, g, r))
+        return false;
     if (g->kind == LEASE_S && (!current || i->phase != RECALL_IDLE)) {
         if (!same && i->phase == RECALL_IDLE)
             s_decline(c, i, g);

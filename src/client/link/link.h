@@ -183,7 +183,7 @@ struct link { // NOLINT(clang-analyzer-optin.performance.Padding): there is one 
     uint64_t late_sent;               /* the last value of caching_sent whose renewal was late */
     uint64_t inherited_until;         /* when the caching window of the previous process counts as closed */
     uint64_t caching_sent;            /* when the last answered keepalive that extended the caching window was sent */
-    uint64_t own_changes;             /* counts the changes of inodes that the leader has confirmed */
+    uint64_t own_changes;             /* counts the changes of inodes that the leader has confirmed, and its grants of write leases */
     uint64_t forgotten_change;        /* the last of those whose inode has been evicted (PROTOCOL 2.5) */
     bool tight;                       /* The leader reports that the storage nodes are nearly full. */
     uint64_t tight_term, tight_until; /* that leader's term, and until when a new leader may not have heard from the nodes */
