@@ -330,6 +330,8 @@ static void print_total(const struct path_scrub *s)
            files, plural(files), t->blocks_read, plural(t->blocks_read), t->fragments_read, plural(t->fragments_read), found, repaired,
            left);
     path_walk_print(&s->walk);
+    if (t->chunks)
+        printf("Small files may have come from a node's cache; `tercet scrub` without a path also reads the index files that hold them\n");
     if (s->refused)
         printf("INCOMPLETE: scrubbing replicas requires an administrator's key\n");
     else if (t->unanswered)
