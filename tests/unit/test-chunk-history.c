@@ -235,8 +235,11 @@ START_TEST(trim_during_carry)
 }
 END_TEST
 
-/* The chunk that waits for a repair fills the write buffer. The repair arrives before (0) or after (1) the merge begins to wait. */
-START_TEST(repair_overtakes_stalled_writes)
+/*
+ * The chunk that waits for a repair fills the write buffer. The repair arrives before (0) or after (1) the merge begins to wait. Other
+ * writes must not depend on it, because a node that has left the placement group gets none.
+ */
+START_TEST(held_chunk_stalls_no_writes)
 {
     struct life *l = life_new(5);
     struct wop stalled = {0}, repair = {.l = l, .flying = true};
@@ -258,9 +261,13 @@ START_TEST(repair_overtakes_stalled_writes)
     snapshot(l);
     write_one(l, 1, 0, 8, false);
     wop_start(l, &stalled, 2, 0, 1, false);
-    if (_i)
-        rest(l);
     ck_assert(stalled.flying);
+    if (_i) {
+        rest(l);
+        ck_assert_msg(!stalled.flying, "a write waits for memory that no merge frees");
+        write_one(l, 2, 1, 8, false);
+        ck_assert_uint_eq(unknown_blocks(l, 1, 1), 1);
+    }
     chunk_store_write(l->at.cs, &repair.op);
     rest(l);
     ck_assert_msg(!repair.flying && !stalled.flying, "the repair and the merge wait for each other");
@@ -771,7 +778,7 @@ int main(void)
     tcase_add_test(tc, corrupt_lent_block);
     tcase_add_loop_test(tc, hold_costs_no_space, 0, 2);
     tcase_add_test(tc, trim_during_carry);
-    tcase_add_loop_test(tc, repair_overtakes_stalled_writes, 0, 2);
+    tcase_add_loop_test(tc, held_chunk_stalls_no_writes, 0, 2);
     tcase_add_test(tc, each_generation_is_rechecked);
     tcase_add_loop_test(tc, power_fails_during_a_purge, 0, 4);
     tcase_add_test(tc, each_chunk_has_its_own_hold);

@@ -25,7 +25,6 @@
 #include "common/base/test_rules.h"
 
 #define HOLD_NS_MAX (600 * NS_PER_S)
-#define HELD_DIVISOR 2 /* Chunks that wait may take this fraction of the write buffer, so that other writes continue. */
 
 struct lent_move {
     struct chunk_store *cs;

@@ -40,6 +40,7 @@
 #define SYNC_JOBS_MAX 8           /* file syncs at once */
 #define MERGE_JOBS_MAX 32         /* merging chunks at once: enough to fill a batch */
 #define MERGE_WAYS_MAX 4          /* of them, those that first copy blocks of older generations, which takes memory */
+#define HELD_DIVISOR 2            /* Chunks that wait for a corrupt block may take this fraction of the write buffer. */
 #define RECHECK_NS NS_PER_S       /* between two reads of a chunk's suspect blocks */
 #define RECORD_BYTES_MAX (2u << 20) /* data of one journal record, about */
 

@@ -579,11 +579,16 @@ static void start(struct chunk_store *cs, struct chunk_write_op *op)
         env_defer(cs->env, &op->task);
 }
 
+/*
+ * A write waits only for memory that a merge can free. The chunks that a merge has left out for a corrupt block may stay for minutes, and
+ * the last of them can exceed their share of the buffer by up to its own size (chunk_copy_on_write.c).
+ */
 static bool fits(const struct chunk_store *cs, const struct chunk_write_op *op)
 {
-    uint64_t used = cs->pending_bytes + cs->inflight_bytes;
+    const uint64_t held = MIN(cs->held_bytes, cs->pending_bytes), limit = cs->opt.memory.pending;
+    const uint64_t used = cs->pending_bytes - held + cs->inflight_bytes;
 
-    return !used || used + cs_cache_excess(cs) + op->bytes <= cs->opt.memory.pending;
+    return !used || used + MIN(held, limit / HELD_DIVISOR) + cs_cache_excess(cs) + op->bytes <= limit;
 }
 
 void chunk_write_now(struct chunk_store *cs, struct chunk_write_op *op)
@@ -599,34 +604,12 @@ static void resume_fire(struct env_timer *t)
     write_resume(container_of(t, struct chunk_store, resume_timer));
 }
 
-/*
- * While the merge waits for a corrupt block to be repaired (chunk_copy_on_write.c), the repair must not wait for memory that only the merge
- * frees. The excess is bounded, because the merge stops waiting when too much data is pending.
- */
-static bool may_overtake(struct chunk_store *cs, const struct chunk_write_op *op)
-{
-    return cs->held_bytes && !cs->merge && op->n && op->items[0].proven && chunk_store_unknown(cs, &op->items[0].key, NULL);
-}
-
-static struct chunk_write_op *next_to_resume(struct chunk_store *cs)
-{
-    struct chunk_write_op *op = cs->stalled;
-
-    if (!op || fits(cs, op) || cs->failed)
-        return op;
-    if (!cs->held_bytes)
-        return NULL;
-    while (op && !may_overtake(cs, op))
-        op = op->next;
-    return op;
-}
-
 void write_resume(struct chunk_store *cs)
 {
     const struct work_budget budget = work_budget();
     struct chunk_write_op *op;
 
-    while ((op = next_to_resume(cs))) {
+    while ((op = cs->stalled) && (fits(cs, op) || cs->failed)) {
         if (!work_left(&budget) || env_timer_armed(&cs->resume_timer)) { /* One step may call this for many finished writes. */
             cs->resume_timer.fn = resume_fire;
             if (!env_timer_armed(&cs->resume_timer))
@@ -645,7 +628,7 @@ void chunk_store_write(struct chunk_store *cs, struct chunk_write_op *op)
     op->task = (struct env_task){.fn = op_task};
     op->bytes = op->payload ? op->payload->len : 0;
     cs->last_write = env_now(cs->env);
-    if ((!cs->stalled && fits(cs, op)) || may_overtake(cs, op)) {
+    if (!cs->stalled && fits(cs, op)) {
         start(cs, op);
         return;
     }
