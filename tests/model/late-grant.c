@@ -17,18 +17,27 @@
 
 enum { REQUESTS = 2, GRANTS = 3, WRITE_LEASES = 2, RECALLS = 2, MEMORY = 0x80 };
 
-enum { OFF_RELEASED = 1 << 0, OFF_ACKNOWLEDGED = 1 << 1, OFF_DESCRIBED = 1 << 2, OFF_WRITE_LEASE = 1 << 3 };
+enum { OFF_RELEASED = 1 << 0, OFF_ACKNOWLEDGED = 1 << 1, OFF_DESCRIBED = 1 << 2, OFF_WRITE_LEASE = 1 << 3, OFF_DISOWNED = 1 << 4 };
 
 static const struct model_rule rules[] = {
     {"released", "a grant that the client has released is ignored from then on (3.2)"},
     {"acknowledged", "so is a grant that an acknowledgement has given up (3.2)"},
     {"described", "the read lease that a write lease leaves begins only with the reply that ends the write lease (3.2)"},
     {"write-lease", "a grant is ignored if a write lease has begun since its request was sent (3.2)"},
+    {"disowned", "the same holds for a write lease that is recalled before its grant arrives (3.2)"},
 };
 
 enum { GOAL_DOWNGRADE, GOAL_AFTER_WRITE_LEASE, GOALS };
 
-enum write_lease { NONE, GRANTED, HELD, DOWNGRADED, RELEASED }; /* The last two await the reply to the commit. */
+enum write_lease {
+    NONE,
+    GRANTED,    /* The reply is on its way. */
+    DISOWNED,   /* A recall has overtaken it. */
+    ABANDONED,  /* The leader has therefore ended the lease. */
+    HELD,
+    DOWNGRADED, /* This and the next await the reply to the commit. */
+    RELEASED,
+};
 
 struct state {
     uint8_t reference, readable; /* the leader's: an ID or 0, and whether it has a read lease */
@@ -47,7 +56,7 @@ struct state {
 
 static bool leader_sees_writer(const struct state *s)
 {
-    return s->write_lease == GRANTED || s->write_lease == HELD;
+    return s->write_lease == GRANTED || s->write_lease == DISOWNED || s->write_lease == HELD;
 }
 
 static void emit(const struct state *n, struct explorer *x, const char *what, unsigned id)
@@ -120,6 +129,12 @@ static void request_steps(const struct state *s, unsigned k, unsigned off, struc
     }
 }
 
+static void learn_of_write_lease(struct state *n)
+{
+    for (unsigned k = 0; k < REQUESTS; k++)
+        n->requests[k].before_write_lease = n->requests[k].sent;
+}
+
 static void write_lease_steps(const struct state *s, unsigned off, struct explorer *x)
 {
     struct state n = *s;
@@ -135,10 +150,24 @@ static void write_lease_steps(const struct state *s, unsigned off, struct explor
     case GRANTED:
         if (n.id)
             release(&n, off);
-        for (unsigned k = 0; k < REQUESTS; k++)
-            n.requests[k].before_write_lease = n.requests[k].sent;
+        if (!(off & OFF_DISOWNED))
+            learn_of_write_lease(&n);
+        n.write_lease = DISOWNED;
+        emit(&n, x, "the write lease is recalled before its grant arrives", n.entries);
+        learn_of_write_lease(&n);
         n.write_lease = HELD;
         emit(&n, x, "the write lease begins", n.entries);
+        return;
+    case DISOWNED:
+        n.entries++;
+        n.write_lease = ABANDONED;
+        n.reference = n.readable = 0;
+        emit(&n, x, "the leader ends the write lease", n.entries);
+        return;
+    case ABANDONED:
+        learn_of_write_lease(&n);
+        n.write_lease = NONE;
+        emit(&n, x, "the grant of the write lease arrives, and is declined", n.entries);
         return;
     case HELD:
         n.entries++;

@@ -36,10 +36,12 @@ static struct inode *cached(const struct scene *s)
     return i;
 }
 
-static struct {
+static struct late_reply {
     uint16_t type;
-    uint64_t id; /* of the request whose reply is late; 0 until that is sent */
-} late;
+    uint64_t ms;
+    uint64_t id; /* of its request; 0 until it is sent */
+} late[2];
+static unsigned n_late;
 
 static uint64_t delays_reply(void *arg, struct sim_node *from, struct sim_node *to, struct buf *head)
 {
@@ -47,27 +49,37 @@ static uint64_t delays_reply(void *arg, struct sim_node *from, struct sim_node *
     struct wire_header h;
     struct slice body;
 
-    if (wire_check_frame(slice_of(head->data, head->len), &h, &body) < 0 || h.type != late.type)
+    if (wire_check_frame(slice_of(head->data, head->len), &h, &body) < 0)
         return 0;
-    if (to == holder && !late.id) {
-        late.id = h.id;
-        return LATE_MS * NS_PER_MS;
+    for (struct late_reply *l = late; l < late + n_late; l++) {
+        if (h.type == l->type && to == holder && !l->id) {
+            l->id = h.id;
+            return l->ms * NS_PER_MS;
+        }
+        if (h.type == l->type && from == holder && h.id == l->id)
+            return UINT64_MAX;
     }
-    return from == holder && h.id == late.id ? UINT64_MAX : 0;
+    return 0;
 }
 
-/* Starts @fn at the holder, and delays the reply to its request of that @type. Retransmissions of the request are lost. */
-static void start_late(struct scene *s, uint16_t type, actor_fn *fn)
+/* Starts @fn at the holder, and delays the reply to its request of that @type by @ms. Retransmissions of the request are lost. */
+static void start_later(struct scene *s, uint16_t type, actor_fn *fn, uint64_t ms)
 {
     struct client *holder = &s->c->clients[HOLDER];
 
+    n_late = s->late ? n_late : 0;
+    ck_assert_uint_lt(n_late, ARRAY_SIZE(late));
+    late[n_late++] = (struct late_reply){.type = type, .ms = ms};
     holder->tc->link.read_anywhere = false;
-    late.type = type;
-    late.id = 0;
     s->late = delays_reply;
     actor_new(holder, fn, s);
     scene_run(s, 20);
-    ck_assert_uint_ne(late.id, 0);
+    ck_assert_uint_ne(late[n_late - 1].id, 0);
+}
+
+static void start_late(struct scene *s, uint16_t type, actor_fn *fn)
+{
+    start_later(s, type, fn, LATE_MS);
 }
 
 /* Waits for that reply, and for any release that it causes. */
@@ -106,7 +118,7 @@ static void opens(struct actor *a)
 {
     struct scene *s = a->arg;
 
-    finish(a, a_open(a, s->ino, TC_OPEN_READ, &s->f));
+    finish(a, a_open(a, s->ino, TC_OPEN_READ | TC_OPEN_WRITE, &s->f));
 }
 
 /* Uses the descriptor of opens() if there is one, because opening the file again could renew the lease. */
@@ -130,9 +142,17 @@ static void fill(struct scene *s, unsigned client, char letter)
     ck_assert_int_eq(run(s, client, writes), 0);
 }
 
-static void changes_mode(struct actor *a)
+static void adds_name(struct actor *a)
 {
-    finish(a, a_chmod(a, ((struct scene *)a->arg)->ino, 0700));
+    finish(a, a_link(a, ((struct scene *)a->arg)->ino, INO_ROOT, "h"));
+}
+
+/* Writes a byte in the middle through the descriptor of opens(). */
+static void writes_byte(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    s->written = a_write(a, s->f, "w", 1, LEN / 2, false) == 0;
 }
 
 static void finds_file(struct actor *a)
@@ -238,11 +258,41 @@ START_TEST(grant_arrives_after_an_acknowledgement)
     begin_with_file(&s);
     start_late(&s, MSG_LOOKUP, looks_up_file);
     ck_assert_int_eq(run(&s, HOLDER, reads), 'a');
-    ck_assert_int_eq(run(&s, OTHER, changes_mode), 0);
+    ck_assert_int_eq(run(&s, OTHER, adds_name), 0);
     ck_assert_uint_eq(cached(&s)->held, 0);
     finish_late(&s);
     ck_assert(!(cached(&s)->held & LEASE_S));
     cache_is_recalled(&s, 'a');
+}
+END_TEST
+
+START_TEST(grant_arrives_after_a_release)
+{
+    struct scene s = {0};
+
+    begin_with_file(&s);
+    start_late(&s, MSG_LOOKUP, looks_up_file);
+    ck_assert_int_eq(run(&s, HOLDER, reads), 'a');
+    lease_release(cached(&s)->c, cached(&s));
+    finish_late(&s);
+    ck_assert(!(cached(&s)->held & LEASE_S));
+    cache_is_recalled(&s, 'a');
+}
+END_TEST
+
+/* The holder learns of its write lease only from the recall. */
+START_TEST(grant_arrives_after_an_unknown_write_lease)
+{
+    struct scene s = {0};
+
+    begin_with_file(&s);
+    ck_assert_int_eq(run(&s, HOLDER, opens), 0);
+    start_late(&s, MSG_LOOKUP, looks_up_file);
+    start_later(&s, MSG_LEASE_GET_X, writes_byte, LATE_MS + 1000);
+    fill(&s, OTHER, 'c');
+    finish_late(&s);
+    ck_assert(!(cached(&s)->held & LEASE_S));
+    cache_is_recalled(&s, 'c');
 }
 END_TEST
 
@@ -310,7 +360,8 @@ int main(void)
 {
     const TTest *const tests[] = {grant_arrives_after_a_downgrade, grant_arrives_after_a_recalled_write_lease,
                                   grant_arrives_after_an_idle_write_lease, description_arrives_after_a_newer_grant,
-                                  grant_arrives_after_an_acknowledgement, grant_arrives_after_a_delegation};
+                                  grant_arrives_after_an_acknowledgement, grant_arrives_after_a_release,
+                                  grant_arrives_after_an_unknown_write_lease, grant_arrives_after_a_delegation};
 
     return cases_run("late grants", tests, ARRAY_SIZE(tests));
 }

@@ -727,6 +727,8 @@ void lease_release(struct tc_client *c, struct inode *i); /* eviction, last clos
 /* Releases that grant soon. It is ignored from now on, because replies can name it until the release has arrived. */
 void lease_queue_release(struct tc_client *c, struct inode *i, uint64_t gterm, uint64_t gcount, uint32_t kind, uint32_t keep);
 void lease_refuse(struct inode *i, uint64_t gterm, uint64_t gcount); /* grants up to this one are not taken any more */
+/* Call it on any news of a new write lease, which has replaced every earlier grant at the leader, also those in replies on their way. */
+void write_lease_granted(struct tc_client *c, struct inode *i);
 void lease_end_unasked(struct tc_client *c, struct inode *i); /* give X back: downgrade or release */
 void lease_yield(struct tc_client *c, struct inode *i, bool to_writer); /* the same, for a client that is about to need it */
 void lease_x_used(struct tc_client *c, struct inode *i);

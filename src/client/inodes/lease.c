@@ -298,8 +298,7 @@ static bool is_refused(const struct inode *i, uint64_t gterm, uint64_t gcount)
     return TC_RULE(GRANT_ID) && !grant_id_less(&i->refused[gcount >> 63], &id);
 }
 
-/* A write lease replaces every earlier grant at the leader, also those whose replies have not arrived. */
-static void write_lease_granted(struct tc_client *c, struct inode *i)
+void write_lease_granted(struct tc_client *c, struct inode *i)
 {
     i->write_granted = i->own_change = ++c->link.own_changes;
 }

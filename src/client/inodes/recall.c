@@ -612,6 +612,8 @@ void recall_deliver(struct tc_client *c, uint64_t term, const struct recall_item
     }
     i->recall.seen = MAX(i->recall.seen, it->recall);
     if (!held) {
+        if (!(it->gcount & GCOUNT_MEMORY)) /* The reply that grants this write lease may not have arrived. */
+            write_lease_granted(c, i);
         lease_refuse(i, it->gterm, it->gcount);
         kind = kind == RECALL_DOWNGRADE && (i->x || i->own) ? kind : RECALL_ALL;
     } else if (kind == RECALL_ALL) {
