@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Scripted cases in which a reply names a read lease that has already ended at the leader (PROTOCOL 3.2). A client that accepted it would
- * cache data or names without ever being recalled.
+ * cache data or names without ever being recalled. The grant of a write lease can be as late.
  */
 #include <string.h>
 #include <sys/stat.h>
@@ -40,6 +40,7 @@ static struct late_reply {
     uint16_t type;
     uint64_t ms;
     uint64_t id; /* of its request; 0 until it is sent */
+    bool repeats; /* New requests of that type are lost too. */
 } late[2];
 static unsigned n_late;
 
@@ -56,7 +57,7 @@ static uint64_t delays_reply(void *arg, struct sim_node *from, struct sim_node *
             l->id = h.id;
             return l->ms * NS_PER_MS;
         }
-        if (h.type == l->type && from == holder && h.id == l->id)
+        if (h.type == l->type && from == holder && (h.id == l->id || l->repeats))
             return UINT64_MAX;
     }
     return 0;
@@ -296,6 +297,41 @@ START_TEST(grant_arrives_after_an_unknown_write_lease)
 }
 END_TEST
 
+static void deletes_file(struct actor *a)
+{
+    finish(a, a_unlink(a, INO_ROOT, "f", false));
+}
+
+/* The write lease ends before its grant arrives after @ms. The holder's open reference must remain. */
+static void open_file_outlives_unknown_write_lease(uint64_t ms)
+{
+    struct scene s = {0};
+
+    begin_with_file(&s);
+    ck_assert_int_eq(run(&s, HOLDER, opens), 0);
+    start_later(&s, MSG_LEASE_GET_X, writes_byte, ms);
+    late[0].repeats = true; /* Another request would bring a new reference. */
+    fill(&s, OTHER, 'c');
+    ck_assert_int_eq(run(&s, OTHER, deletes_file), 0);
+    scene_run(&s, 15000);
+    late[0].repeats = false;
+    ck_assert(scene_wait(&s, &s.written, 5000));
+    ck_assert_int_eq(run(&s, HOLDER, reads), 'c');
+    ck_assert(!s.c->failed);
+}
+
+START_TEST(open_file_outlives_a_declined_write_lease)
+{
+    open_file_outlives_unknown_write_lease(100);
+}
+END_TEST
+
+START_TEST(open_file_outlives_a_disowned_write_lease)
+{
+    open_file_outlives_unknown_write_lease(8000);
+}
+END_TEST
+
 /* ---- directories ---- */
 
 static void makes_directory(struct actor *a)
@@ -361,7 +397,8 @@ int main(void)
     const TTest *const tests[] = {grant_arrives_after_a_downgrade, grant_arrives_after_a_recalled_write_lease,
                                   grant_arrives_after_an_idle_write_lease, description_arrives_after_a_newer_grant,
                                   grant_arrives_after_an_acknowledgement, grant_arrives_after_a_release,
-                                  grant_arrives_after_an_unknown_write_lease, grant_arrives_after_a_delegation};
+                                  grant_arrives_after_an_unknown_write_lease, open_file_outlives_a_declined_write_lease,
+                                  open_file_outlives_a_disowned_write_lease, grant_arrives_after_a_delegation};
 
     return cases_run("late grants", tests, ARRAY_SIZE(tests));
 }

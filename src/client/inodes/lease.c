@@ -315,14 +315,14 @@ static bool may_be_replaced(const struct inode *i, const struct grant *g, const 
 }
 
 /* An X that was recalled before we knew of it: given back at once. */
-static void x_decline(struct tc_client *c, const struct grant *g)
+static void x_decline(struct tc_client *c, const struct inode *i, const struct grant *g)
 {
     struct commit_item *it = tc_calloc(1, sizeof(*it));
     struct commit_req req = {.items = {it, 1}};
 
     *it = (struct commit_item){.ino = g->ino, .epoch = g->epoch, .gterm = g->gterm, .gcount = g->gcount,
-                               .action = COMMIT_RELEASE, .data_state = g->was_clean ? DATA_CLEAN : DATA_SETTLED,
-                               .unwritten = true};
+                               .action = i->opens > 0 ? COMMIT_RELEASE_KEEP_O : COMMIT_RELEASE,
+                               .data_state = g->was_clean ? DATA_CLEAN : DATA_SETTLED, .unwritten = true};
     RPC(c, MSG_COMMIT, RPC_MUTATION | RPC_URGENT | RPC_HEAP_ARG, commit_req, &req, commit_res, items_done, it);
 }
 
@@ -412,7 +412,7 @@ bool lease_take_grant(struct tc_client *c, struct inode *i, const struct grant *
             return same && counter_ok;
         write_lease_granted(c, i);
         if (is_refused(i, g->gterm, g->gcount) || !a) {
-            x_decline(c, g);
+            x_decline(c, i, g);
             return false;
         }
         if (i->held && !same && !(i->held & LEASE_X))

@@ -237,9 +237,10 @@ void proposal_forward(struct meta_server *s, struct proposal *p, uint32_t type, 
     p->reply_type = q->type;
 }
 
+/* The client may have the file open, so its reference remains. It is asked about that once the file is deleted (PROTOCOL 3.4). */
 void release_unknown_x(struct meta_server *s, struct meta_session *x, uint64_t ino)
 {
-    struct commit_item item = {.ino = ino, .action = COMMIT_RELEASE, .unwritten = true /* its recovery tells */};
+    struct commit_item item = {.ino = ino, .action = COMMIT_RELEASE_KEEP_O, .unwritten = true /* its recovery tells */};
     struct commit_req req = {.ctx = {.session = x->lease.id, .incarnation = x->incarnation}, .has_ctx = true,
                              .items = {&item, 1}};
     struct fsm_lease f;
