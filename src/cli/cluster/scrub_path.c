@@ -331,7 +331,7 @@ static void print_total(const struct path_scrub *s)
            left);
     path_walk_print(&s->walk);
     if (t->chunks)
-        printf("Small files may have come from a node's cache; `tercet scrub` without a path also reads the index files that hold them\n");
+        printf("Not checked: the nodes' index files, which also hold small files; `tercet scrub` without a path reads them\n");
     if (s->refused)
         printf("INCOMPLETE: scrubbing replicas requires an administrator's key\n");
     else if (t->unanswered)
