@@ -540,6 +540,30 @@ START_TEST(a_retained_file_that_changes_its_class_is_noticed)
 }
 END_TEST
 
+/* So does a deleted directory. No entry lists the files that only a snapshot has below it, so the nodes must walk. */
+START_TEST(a_retained_directory_that_changes_its_class_starts_a_walk)
+{
+    const uint64_t changed = make(dirs[WEAK], "sub", S_IFDIR), unchanged = make(dirs[NARROW], "sub", S_IFDIR);
+    const uint64_t file = store(changed, "file", SIZE);
+    struct class_notices_res res;
+
+    snapshot(false);
+    purge(changed, "file", file);
+    OK(w_unlink(&w, dirs[WEAK], "sub", true));
+    OK(w_unlink(&w, dirs[NARROW], "sub", true));
+    assign(WIDE, dirs[WEAK]);
+    (void)settle();
+    DUE(file, WEAK);
+    (void)noticed(0);
+    OK(w_reap(&w, unchanged));
+    ck_assert_uint_eq(noticed(0), 0);
+    OK(w_reap(&w, changed));
+    DUE(file, WIDE);
+    OK(fsm_class_notices(w.f, notices_read, &w.a, &res));
+    ck_assert(res.walk);
+}
+END_TEST
+
 START_TEST(a_node_that_has_missed_notices_walks)
 {
     struct class_notices_res res;
@@ -797,7 +821,7 @@ int main(void)
                                   a_snapshot_keeps_the_claim_of_a_truncated_clone, the_trash_keeps_the_claim_of_a_truncated_clone,
                                   a_restore_without_snapshots_ends_their_claims, a_clone_into_the_default_class_is_counted_or_refused,
                                   a_name_in_the_default_class_hides_no_code_of_a_clone, a_retained_file_that_changes_its_class_is_noticed,
-                                  restarts_change_no_row};
+                                  a_retained_directory_that_changes_its_class_starts_a_walk, restarts_change_no_row};
     Suite *suite = suite_create("fsm-class-sharing");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

@@ -233,12 +233,19 @@ static void follow_change(struct reclassify *r, const struct class_change *c)
 
 static bool is_relevant(const struct fsm *f, const struct inode *in)
 {
+    if (S_ISDIR(in->mode))
+        return in->gone && in->deleted_class && !in->class_id;
     return S_ISREG(in->mode) && (in->gone ? in->bound > unstriped_max(f) : in->base.state != 0);
 }
 
 static void follow_inode(struct reclassify *r, const struct inode *in)
 {
-    if (in->gone) {
+    if (S_ISDIR(in->mode)) { /* Files that only snapshots retain below it had its recorded class, and no directory lists them. */
+        const uint64_t retained = class_of_retained(r->f, in->ino);
+
+        if (retained > CLASS_DEFAULT && retained != class_resolve(r->f, in->deleted_class))
+            notice_add(r, 0);
+    } else if (in->gone) {
         const uint64_t retained = class_of_retained(r->f, in->ino);
 
         if (has_claiming_clones(r->f, in->ino) || (retained && retained != class_of_home(r->f, in)))
