@@ -564,6 +564,17 @@ START_TEST(a_retained_directory_that_changes_its_class_starts_a_walk)
 }
 END_TEST
 
+/* The blocks of a file can arrive before its create. Its directory may have a safer class than the root, or the create may be lost. */
+START_TEST(a_file_has_no_class_before_its_create)
+{
+    const uint64_t next = make(dirs[WIDE], "first", S_IFREG) + 1;
+
+    ck_assert_uint_eq(fsm_class_due(w.f, next), CLASS_DEFAULT | CLASS_PROVISIONAL);
+    ck_assert_uint_eq(store(dirs[WIDE], "second", SIZE), next);
+    DUE(next, WIDE);
+}
+END_TEST
+
 START_TEST(a_node_that_has_missed_notices_walks)
 {
     struct class_notices_res res;
@@ -821,7 +832,8 @@ int main(void)
                                   a_snapshot_keeps_the_claim_of_a_truncated_clone, the_trash_keeps_the_claim_of_a_truncated_clone,
                                   a_restore_without_snapshots_ends_their_claims, a_clone_into_the_default_class_is_counted_or_refused,
                                   a_name_in_the_default_class_hides_no_code_of_a_clone, a_retained_file_that_changes_its_class_is_noticed,
-                                  a_retained_directory_that_changes_its_class_starts_a_walk, restarts_change_no_row};
+                                  a_retained_directory_that_changes_its_class_starts_a_walk, a_file_has_no_class_before_its_create,
+                                  restarts_change_no_row};
     Suite *suite = suite_create("fsm-class-sharing");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);
