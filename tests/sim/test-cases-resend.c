@@ -437,6 +437,25 @@ static void keep_open(struct actor *a)
     ck_assert_int_eq(a_open(a, s->n, TC_OPEN_READ, &s->f), 0);
 }
 
+/* A file was exclusive under an earlier delegation of its directory, which has been evicted since. The other client has the file open. */
+START_TEST(exclusivity_does_not_return_after_an_eviction)
+{
+    struct scene s = {0};
+    struct tc_client *c;
+
+    begin(&s, NONE);
+    c = s.c->clients[HOLDER].tc;
+    actor_new(&s.c->clients[OTHER], keep_open, &s);
+    scene_run(&s, 20000);
+    ck_assert(evict_is_immediate(c, inode_find(c, s.ino)));
+    lease_release(c, inode_find(c, s.ino));
+    inode_free(c, inode_find(c, s.ino));
+    ck_assert_int_eq(script_run(&s, HOLDER, "excl k; excl l; excl m; excl n; excl o; excl p; sync"), 0);
+    ck_assert_int_eq(inode_find(c, s.ino)->own, OWN_HELD);
+    ck_assert(!inode_is_exclusive(c, inode_find(c, s.n)));
+}
+END_TEST
+
 static void chmod_by_number(struct actor *a)
 {
     struct scene *s = a->arg;
@@ -910,7 +929,8 @@ int main(void)
                                   secret_is_written_only_under_its_protection, discarded_write_does_not_show_in_the_size,
                                   sent_deletion_fails_after_another_loss, earlier_commit_does_not_hold_back_the_data,
                                   resending_clients_do_not_wait_for_each_other, unsent_deletion_fails,
-                                  late_reply_does_not_hide_a_name};
+                                  late_reply_does_not_hide_a_name,
+                                  exclusivity_does_not_return_after_an_eviction};
 
     return cases_run("resend", tests, ARRAY_SIZE(tests));
 }

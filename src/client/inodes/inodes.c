@@ -40,6 +40,7 @@ void inode_free(struct tc_client *c, struct inode *i)
     clean_drop(c, i);
     ASSERT(i->n_ext == 0 && !i->flights);
     refused_keep(c, i);
+    c->own_count = MAX(c->own_count, i->own_count);
     c->link.forgotten_change = MAX(c->link.forgotten_change, i->own_change);
     env_timer_cancel(c->env, &i->get_timer);
     env_timer_cancel(c->env, &i->recall.drain_timer);
@@ -73,6 +74,7 @@ struct inode *inode_get(struct tc_client *c, uint64_t ino)
     i->ino = ino;
     i->c = c;
     i->drops = c->walk.drops;
+    i->own_count = c->own_count; /* Files can still name a delegation that it had before an eviction. */
     i->write_granted = c->link.forgotten_change;
     memcpy(i->refused, c->refused, sizeof(i->refused));
     HASH_ADD(hh, c->inodes, ino, sizeof(ino), i);

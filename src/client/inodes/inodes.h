@@ -322,7 +322,7 @@ struct inode {
     struct pending_loss lost; /* of operations on this directory */
     uint32_t times_lost; /* how often that was set: each fsync that waits meanwhile is told */
     unsigned asked;   /* changes of it, or of its names, that the leader was asked for: none is made here meanwhile */
-    uint64_t own_count; /* times that D of this directory was had */
+    uint64_t own_count; /* grows with each delegation of this directory, also across its eviction */
     uint64_t credit;       /* of that D: the directory of the nearest quota (PROTOCOL 15.5); 0: there is none */
     uint32_t credit_reach; /* below a quota: of the files that are made under that D, or of this file while it is being made; else 0 */
     struct inode_delegation delegation;
@@ -476,6 +476,7 @@ struct tc_client {
     struct inode *inodes, *lru;
     unsigned n_inodes, n_dirs, n_x;
     struct grant_id refused[2]; /* of inodes that were forgotten, as theirs */
+    uint64_t own_count;         /* the highest of those inodes */
 
     struct { /* inodes.c: tc_forget_later() */
         struct forgotten {
