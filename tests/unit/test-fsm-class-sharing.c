@@ -564,6 +564,25 @@ START_TEST(a_retained_directory_that_changes_its_class_starts_a_walk)
 }
 END_TEST
 
+START_TEST(a_class_that_ends_with_its_directory_starts_a_walk)
+{
+    const uint64_t own = make(dirs[NARROW], "own", S_IFDIR), file = store(own, "file", SIZE);
+    struct class_notices_res res;
+
+    snapshot(false);
+    assign(WEAK, own);
+    (void)settle();
+    purge(own, "file", file);
+    OK(w_unlink(&w, dirs[NARROW], "own", true));
+    DUE(file, WEAK);
+    (void)noticed(0);
+    OK(w_reap(&w, own));
+    DUE(file, NARROW);
+    OK(fsm_class_notices(w.f, notices_read, &w.a, &res));
+    ck_assert(res.walk);
+}
+END_TEST
+
 /* The blocks of a file can arrive before its create. Its directory may have a safer class than the root, or the create may be lost. */
 START_TEST(a_file_has_no_class_before_its_create)
 {
@@ -833,7 +852,7 @@ int main(void)
                                   a_restore_without_snapshots_ends_their_claims, a_clone_into_the_default_class_is_counted_or_refused,
                                   a_name_in_the_default_class_hides_no_code_of_a_clone, a_retained_file_that_changes_its_class_is_noticed,
                                   a_retained_directory_that_changes_its_class_starts_a_walk, a_file_has_no_class_before_its_create,
-                                  restarts_change_no_row};
+                                  a_class_that_ends_with_its_directory_starts_a_walk, restarts_change_no_row};
     Suite *suite = suite_create("fsm-class-sharing");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

@@ -28,6 +28,8 @@ void class_forward(struct fsm *f, uint64_t removed, uint64_t into);
 uint64_t class_resolve(struct fsm *f, uint64_t id);
 /* Stores the class of @dir, or 0 for none, and maintains the index of such directories. Other inodes are ignored. */
 void class_dir_set(struct fsm *f, struct inode *dir, uint64_t id);
+/* The inode is being removed. Its last class stays in deleted_class until the end of the entry, which compares it with the next. */
+void class_dir_ends(struct fsm *f, struct inode *dir);
 /* The lowest directory above @after that was given a class, or UINT64_MAX. */
 uint64_t class_dir_next(struct fsm *f, uint64_t after);
 

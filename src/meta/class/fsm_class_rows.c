@@ -146,6 +146,13 @@ void class_dir_set(struct fsm *f, struct inode *dir, uint64_t id)
         row_del(f, class_key(ROW_DIRECTORY, dir->ino));
 }
 
+void class_dir_ends(struct fsm *f, struct inode *dir)
+{
+    if (S_ISDIR(dir->mode) && dir->class_id)
+        dir->deleted_class = dir->class_id;
+    class_dir_set(f, dir, 0);
+}
+
 uint64_t class_dir_next(struct fsm *f, uint64_t after)
 {
     struct row_bounds bounds;

@@ -234,7 +234,7 @@ static void follow_change(struct reclassify *r, const struct class_change *c)
 static bool is_relevant(const struct fsm *f, const struct inode *in)
 {
     if (S_ISDIR(in->mode))
-        return in->gone && in->deleted_class && !in->class_id;
+        return in->gone && in->deleted_class;
     return S_ISREG(in->mode) && (in->gone ? in->bound > unstriped_max(f) : in->base.state != 0);
 }
 

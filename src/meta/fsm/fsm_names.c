@@ -486,7 +486,7 @@ int op_reap(struct fsm *f, const struct cmd_reap *cmd)
         reap_rows(f, in);
         locks_reap(f, in->ino);
         owner_reap(f, in);
-        class_dir_set(f, in, 0);
+        class_dir_ends(f, in);
         inode_blocks_set(f, in, 0);
         f->n_inodes--;
         inode_remove(f, in);
