@@ -15,6 +15,7 @@
 #define ERROR_RETRY_MAX_S 8     /* while the leader or the index fails, and for stalled entries on a node that is short of space */
 #define RETRY_MAX_S 60          /* for stalled entries and failed walks */
 #define CLOSED_RETRY_MAX_S 3600 /* between walks of closed layouts */
+#define WALK_REST_FACTOR 10     /* Notices cause no walk for this multiple of the last one's duration. */
 #define TEST_DELAY_MAX_S 4
 
 uint64_t finder_delay_ns(const struct finder *d, uint64_t seconds)
@@ -155,14 +156,16 @@ static uint64_t next_walk(const struct finder *d)
     const struct span_walk wanted = walk_wanted(d);
     const bool covered = wanted.command == d->walked.command && wanted.scrub == d->walked.scrub;
 
-    return covered && d->notices.gaps == d->notices.gaps_walked ? UINT64_MAX : d->walks.until;
+    if (!covered)
+        return d->walks.until;
+    return d->notices.gaps == d->notices.gaps_walked ? UINT64_MAX : MAX(d->walks.until, d->notices.rest_until);
 }
 
 static int walk(struct fiber *f, void *finder)
 {
     struct finder *d = finder;
     const struct span_walk wanted = walk_wanted(d);
-    const uint64_t gaps = d->notices.gaps;
+    const uint64_t gaps = d->notices.gaps, began = env_now(f->env);
 
     d->walking = true;
     if (next_walk(d) > env_now(f->env)) {
@@ -172,6 +175,7 @@ static int walk(struct fiber *f, void *finder)
     } else {
         d->walked = wanted;
         d->notices.gaps_walked = gaps;
+        d->notices.rest_until = env_now(f->env) + (WALK_REST_FACTOR * (env_now(f->env) - began));
         (void)notices_record(d); /* After a failure, a restart would only repeat the walk. */
         span_list_mark(d->list);
         d->walks.delay_ns = d->closed.delay_ns = 0;

@@ -22,6 +22,7 @@ struct finder_pace {
 struct finder_notices {
     uint64_t done, last;        /* the last one that is listed here, and the last one that is known to exist */
     uint64_t gaps, gaps_walked; /* how often some were missed, and how many of those gaps a walk has covered */
+    uint64_t rest_until;        /* A gap causes no walk before this time. */
     uint64_t heard_at;          /* the last reply to a heartbeat */
     uint64_t goal, goal_at;     /* All changes before that time have notices up to this one. The time is 0 without a goal. */
     uint64_t sorted_at;         /* All changes before this time have been sorted. */
