@@ -93,19 +93,13 @@ static int check_settings(const struct cli *cli, const struct config_gateway *g,
     return 0;
 }
 
-/* Returns a descriptor. On failure it prints the reason, sets the exit status, and returns -1. */
-static int open_listen(const struct cli *cli, const struct config_gateway *g, int *ret_status)
+/* Returns a descriptor, or -1 after printing the reason. @local says whether the address is a loopback address. */
+static int open_listen(const struct cli *cli, const struct config_gateway *g, bool local)
 {
-    bool local = false;
-    int fd;
+    int fd = listen_open(g->listen);
 
-    *ret_status = check_settings(cli, g, &local);
-    if (*ret_status)
-        return -1;
-    fd = listen_open(g->listen);
     if (fd < 0) {
-        *ret_status = cli_failed(cli, "cannot listen on %s: %s; choose another address with --listen=ADDRESS:PORT", g->listen,
-                                 strerror(-fd));
+        (void)cli_failed(cli, "cannot listen on %s: %s; choose another address with --listen=ADDRESS:PORT", g->listen, strerror(-fd));
         return -1;
     }
     if (!local && !g->tls_cert)
@@ -386,9 +380,10 @@ static int serve(const struct cli *cli, struct daemon *d, const struct config_ga
 static int run(const struct cli *cli, struct daemon *d, const struct config_gateway *g)
 {
     struct env *env;
-    int status = CLI_FAILED, fd = open_listen(cli, g, &status);
+    bool local = false;
+    int status = check_settings(cli, g, &local);
 
-    if (fd < 0)
+    if (status != CLI_OK)
         return status;
     if (cli_daemon_env(cli, d->members.config, &env) < 0)
         return cli_failed(cli, "cannot start the event loop");
@@ -403,8 +398,12 @@ static int run(const struct cli *cli, struct daemon *d, const struct config_gate
     os_env_set_window(env, tc_send_window(&d->config));
     d->names = own_names(g);
     d->connections_max = connection_limit(g);
-    if (open_access(cli, d, g, &status) && open_access_log(cli, d, g, &status))
-        status = serve(cli, d, g, fd);
+    if (open_access(cli, d, g, &status) && open_access_log(cli, d, g, &status)) {
+        /* The port opens last, because scripts create a login link once it is open, and links from before open_access() are refused. */
+        int fd = open_listen(cli, g, local);
+
+        status = fd < 0 ? CLI_FAILED : serve(cli, d, g, fd);
+    }
     http_free(d->gateway.http);
     http_free(d->gateway.s3_http);
     history_free(d->gateway.history);

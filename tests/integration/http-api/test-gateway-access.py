@@ -5,7 +5,7 @@
 It tries every route with every role, and covers passwords, tokens, cookies, single-use login links, foreign hosts and cross-site requests,
 malformed users files, the login throttle, 256 concurrent connections, users who are confined to a directory, and TLS certificates.
 """
-import base64, glob, http.client, io, json, os, re, socket, ssl, subprocess, sys, tarfile, time
+import base64, glob, http.client, io, json, os, re, signal, socket, ssl, subprocess, sys, tarfile, time
 from concurrent.futures import ThreadPoolExecutor
 
 import suite
@@ -35,14 +35,19 @@ def basic(name, password):
 
 
 class Gateway(Daemon):
-    def __init__(self, cluster, name='gateway', **options):
+    def __init__(self, cluster, name='gateway', within=(), wait=True, **options):
         self.port = free_ports(1)[0]
-        args = [program('tercet-gateway'), '--config=' + cluster.conf, '--listen=127.0.0.1:%d' % self.port]
+        args = [*within, program('tercet-gateway'), '--config=' + cluster.conf, '--listen=127.0.0.1:%d' % self.port]
         args += ['--%s=%s' % (k.replace('_', '-'), v) for k, v in options.items()]
         super().__init__(name, args, os.path.join(cluster.dir, 'log', name))
         cluster.daemons[name] = self
         self.start()
-        wait_until('it answers', lambda: self.ask('/health').status == 200)
+        if wait:
+            wait_until('it answers', lambda: self.ask('/health').status == 200)
+
+    def accepts_connections(self):
+        with socket.socket() as s:
+            return s.connect_ex(('127.0.0.1', self.port)) == 0
 
     def ask(self, path, headers=None, method='GET', data=None, source='127.0.0.1'):
         c = http.client.HTTPConnection('127.0.0.1', self.port, timeout=60, source_address=(source, 0))
@@ -239,6 +244,20 @@ def links(g, u, c):
 
 
 @suite.case
+def links_during_startup(c, u):
+    """A link works if it was created after the port opened, however slowly the gateway starts. An older one may have been used."""
+    old = u.tercet('link', 'boss')
+    stop_at_listen = ('strace', '-D', '-qq', '-o', '/dev/null', '-e', 'trace=listen', '-e', 'inject=listen:signal=STOP')
+    g = Gateway(c, 'starting', within=stop_at_listen, wait=False, users=u.path)
+    wait_until('the port is open', g.accepts_connections)
+    new = u.tercet('link', 'boss')
+    wait_until('the gateway resumes', lambda: g.signal(signal.SIGCONT) or g.logged('listening'))
+    assert g.status(new[new.index('/login'):]) == 303
+    assert g.ask(old[old.index('/login'):]).doc['error'] == 'old_link'
+    g.kill()  # The leak checker, which runs at a regular exit, does not work in a traced process.
+
+
+@suite.case
 def broken_file(g, u):
     """A broken line opens no door, and the others count. A file that is gone changes nothing."""
     good = u.read()
@@ -408,11 +427,11 @@ def refusals(c, u):
     assert 'cluster' not in check('--users=' + u.path)[1].replace(c.dir, '')  # no verdict on the rest precedes the error
     u.write(good)
     assert check('--listen=0.0.0.0:7480')[0] == 2 and check('--users=/none')[0] == 78
-    listen = '--listen=127.0.0.1:%d' % free_ports(1)[0]
+    listen, taken = ('--listen=127.0.0.1:%d' % port for port in (free_ports(1)[0], c.daemons['gateway'].port))
     for args, code, words in ((('--listen=0.0.0.0:7480',), 2, 'without a users file'), (('--listen=[::]:7480',), 2, 'without a users file'),
                               (('--users=/none',), 78, '/none cannot be read'), (('--tls-cert=/none',), 2, 'must be set together'),
                               (('--tls-cert=' + u.path, '--tls-key=' + u.path), 78, 'not a certificate'),
-                              (('--root=x',), 2, 'absolute path')):
+                              (('--root=x',), 2, 'absolute path'), (('--users=' + u.path, taken), 1, 'cannot listen')):
         p = subprocess.run([program('tercet-gateway'), '--config=' + c.conf, listen, *args], capture_output=True, text=True, timeout=30)
         said = [s for s in p.stderr.splitlines() if 'level=info' not in s]
         assert p.returncode == code and len(said) == 1 and words in said[0], (args, p)
@@ -431,7 +450,7 @@ def main():
         cookies = {name: g.login(name, name[0] + '-secret') for name in ('reader', 'writer', 'boss')}
         steps = ((every_route, (g, cookies)), (logins, (g, u)), (links, (g, u, c)), (cookies_and_pages, (g, other, u)),
                  (broken_file, (g, u)), (guessing, (g, cookies['reader'])), (many, (g,)), (directories, (c, g, u)), (slow_hash, (g, u)),
-                 (certificates, (c, u)), (refusals, (c, u)))
+                 (certificates, (c, u)), (refusals, (c, u)), (links_during_startup, (c, u)))
         for what, args in suite.chosen(*steps):
             began = time.monotonic()
             what(*args)
