@@ -238,18 +238,22 @@ static bool is_relevant(const struct fsm *f, const struct inode *in)
     return S_ISREG(in->mode) && (in->gone ? in->bound > unstriped_max(f) : in->base.state != 0);
 }
 
-static void follow_inode(struct reclassify *r, const struct inode *in)
+static void follow_removal(struct reclassify *r, const struct inode *in)
 {
-    if (S_ISDIR(in->mode)) { /* Files that only snapshots retain below it had its recorded class, and no directory lists them. */
-        const uint64_t retained = class_of_retained(r->f, in->ino);
+    const uint64_t retained = class_of_retained(r->f, in->ino);
 
+    if (S_ISDIR(in->mode)) { /* Files that only snapshots retain below it had its recorded class, and no directory lists them. */
         if (retained > CLASS_DEFAULT && retained != class_resolve(r->f, in->deleted_class))
             notice_add(r, 0);
-    } else if (in->gone) {
-        const uint64_t retained = class_of_retained(r->f, in->ino);
+    } else if (has_claiming_clones(r->f, in->ino) || (retained && retained != class_of_home(r->f, in))) {
+        notice_add(r, in->ino);
+    }
+}
 
-        if (has_claiming_clones(r->f, in->ino) || (retained && retained != class_of_home(r->f, in)))
-            notice_add(r, in->ino);
+static void follow_inode(struct reclassify *r, const struct inode *in)
+{
+    if (in->gone) {
+        follow_removal(r, in);
     } else if (!in->home && in->version) { /* The row that names its directory may not be readable in this entry. */
         task_add(r, in->ino, false);
     } else {
