@@ -583,6 +583,27 @@ START_TEST(a_class_that_ends_with_its_directory_starts_a_walk)
 }
 END_TEST
 
+/* Neither the directory nor any ancestor has a class when it is deleted, but it had inherited one in the snapshot. */
+START_TEST(the_end_of_a_directory_without_a_class_starts_a_walk)
+{
+    const uint64_t sub = make(dirs[NARROW], "sub", S_IFDIR), plain = make(INO_ROOT, "plain", S_IFDIR), file = store(sub, "file", SIZE);
+    struct class_notices_res res;
+
+    OK(APPLY(CMD_CLASS, cmd_class, .req = {.op = CLASS_SET, .ino = INO_ROOT}, .has_req = true));
+    snapshot(false);
+    OK(w_rename(&w, dirs[NARROW], "sub", plain, "sub", 0));
+    (void)settle();
+    purge(sub, "file", file);
+    OK(w_unlink(&w, plain, "sub", true));
+    DUE(file, DEFAULT);
+    (void)noticed(0);
+    OK(w_reap(&w, sub));
+    DUE(file, NARROW);
+    OK(fsm_class_notices(w.f, notices_read, &w.a, &res));
+    ck_assert(res.walk);
+}
+END_TEST
+
 /* The blocks of a file can arrive before its create. Its directory may have a safer class than the root, or the create may be lost. */
 START_TEST(a_file_has_no_class_before_its_create)
 {
@@ -852,7 +873,8 @@ int main(void)
                                   a_restore_without_snapshots_ends_their_claims, a_clone_into_the_default_class_is_counted_or_refused,
                                   a_name_in_the_default_class_hides_no_code_of_a_clone, a_retained_file_that_changes_its_class_is_noticed,
                                   a_retained_directory_that_changes_its_class_starts_a_walk, a_file_has_no_class_before_its_create,
-                                  a_class_that_ends_with_its_directory_starts_a_walk, restarts_change_no_row};
+                                  a_class_that_ends_with_its_directory_starts_a_walk, restarts_change_no_row,
+                                  the_end_of_a_directory_without_a_class_starts_a_walk};
     Suite *suite = suite_create("fsm-class-sharing");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

@@ -234,7 +234,7 @@ static void follow_change(struct reclassify *r, const struct class_change *c)
 static bool is_relevant(const struct fsm *f, const struct inode *in)
 {
     if (S_ISDIR(in->mode))
-        return in->gone && in->deleted_class;
+        return in->gone && f->past;
     return S_ISREG(in->mode) && (in->gone ? in->bound > unstriped_max(f) : in->base.state != 0);
 }
 
@@ -242,8 +242,8 @@ static void follow_removal(struct reclassify *r, const struct inode *in)
 {
     const uint64_t retained = class_of_retained(r->f, in->ino);
 
-    if (S_ISDIR(in->mode)) { /* Files that only snapshots retain below it had its recorded class, and no directory lists them. */
-        if (retained > CLASS_DEFAULT && retained != class_resolve(r->f, in->deleted_class))
+    if (S_ISDIR(in->mode)) { /* Files that only snapshots retain below it had its class, and no directory lists them. */
+        if (retained > CLASS_DEFAULT && retained != class_of_dir(r->f, in))
             notice_add(r, 0);
     } else if (has_claiming_clones(r->f, in->ino) || (retained && retained != class_of_home(r->f, in))) {
         notice_add(r, in->ino);
