@@ -615,6 +615,24 @@ START_TEST(a_file_has_no_class_before_its_create)
 }
 END_TEST
 
+/* A node may postpone the walk, so the files that are named next to it must not depend on it. */
+START_TEST(a_walk_hides_no_other_notice)
+{
+    const uint64_t sub = make(dirs[NARROW], "sub", S_IFDIR);
+    const uint64_t before = store(dirs[WEAK], "before", SIZE), after = store(dirs[WEAK], "after", SIZE);
+    struct class_notices_res res;
+
+    snapshot(false);
+    assign(WEAK, sub);
+    OK(w_rename(&w, dirs[WEAK], "before", dirs[WIDE], "before", 0));
+    OK(w_unlink(&w, dirs[NARROW], "sub", true));
+    OK(w_reap(&w, sub));
+    OK(w_rename(&w, dirs[WEAK], "after", dirs[WIDE], "after", 0));
+    OK(fsm_class_notices(w.f, 0, &w.a, &res));
+    ck_assert(res.walk && res.last == 3 && res.inos.n == 2 && res.inos.items[0] == before && res.inos.items[1] == after);
+}
+END_TEST
+
 START_TEST(a_node_that_has_missed_notices_walks)
 {
     struct class_notices_res res;
@@ -874,7 +892,7 @@ int main(void)
                                   a_name_in_the_default_class_hides_no_code_of_a_clone, a_retained_file_that_changes_its_class_is_noticed,
                                   a_retained_directory_that_changes_its_class_starts_a_walk, a_file_has_no_class_before_its_create,
                                   a_class_that_ends_with_its_directory_starts_a_walk, restarts_change_no_row,
-                                  the_end_of_a_directory_without_a_class_starts_a_walk};
+                                  the_end_of_a_directory_without_a_class_starts_a_walk, a_walk_hides_no_other_notice};
     Suite *suite = suite_create("fsm-class-sharing");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

@@ -421,13 +421,15 @@ int fsm_class_notices(struct fsm *f, uint64_t after, struct wire_arena *a, struc
                                       .walk = after > last || last - after > CLASS_NOTICES_KEPT};
     if (!out->inos.items)
         return io_error_take(f, -TC_E_NOMEM);
-    while (!out->walk && out->last < last && out->inos.n < NOTICES_PER_REPLY) {
+    if (out->walk)
+        out->last = last;
+    while (out->last < last && out->last - after < NOTICES_PER_REPLY) {
         const uint64_t ino = row_get_u64(f, class_key(ROW_NOTICE, ++out->last % CLASS_NOTICES_KEPT));
 
-        out->inos.items[out->inos.n++] = ino;
-        out->walk = !ino;
+        if (ino)
+            out->inos.items[out->inos.n++] = ino;
+        else
+            out->walk = true;
     }
-    if (out->walk)
-        *out = (struct class_notices_res){.last = last, .walk = true};
     return io_error_take(f, 0);
 }
