@@ -258,6 +258,12 @@ static int skip_ahead(struct fiber *f TC_UNUSED, struct node_call *call)
     return 0;
 }
 
+static void miss_notices(void)
+{
+    for (uint32_t node = 1; node <= scene.c->opt.n_store; node++)
+        OK(node_call_finish(node_call_start(node, skip_ahead, NULL)));
+}
+
 START_TEST(a_gap_in_the_notices_starts_a_walk)
 {
     const uint64_t ino = start();
@@ -265,8 +271,7 @@ START_TEST(a_gap_in_the_notices_starts_a_walk)
 
     change(do_rename, INO_ROOT, "f", weak, "f");
     run_ms(5000);
-    for (uint32_t node = 1; node <= scene.c->opt.n_store; node++)
-        OK(node_call_finish(node_call_start(node, skip_ahead, NULL)));
+    miss_notices();
     run_ms(10000);
     ck_assert_uint_eq(fragments_seen(ino, 0, NULL), 0);
     ck_assert_uint_gt(notices_lag_ns(node_at(1)->server->stripes->finder), 10 * NS_PER_S); /* `--wait` does not end. */
@@ -277,13 +282,41 @@ START_TEST(a_gap_in_the_notices_starts_a_walk)
 }
 END_TEST
 
+START_TEST(a_walk_for_notices_spares_the_stripes_that_have_their_class)
+{
+    const uint64_t ino = start();
+    const struct trap *asks;
+    struct trap *lost;
+
+    change(do_rename, INO_ROOT, "f", weak, "f");
+    AWAIT(has_parity(ino, 1) && is_sealed(ino));
+    run_ms(20000);
+    await_quiet();
+    asks = trap_set((struct trap){.type = MSG_SPAN_ENCODE, .pass = true});
+    miss_notices();
+    run_ms(20000);
+    for (uint32_t node = 1; node <= scene.c->opt.n_store; node++)
+        ck_assert_uint_gt(node_at(node)->server->stripes->finder->notices.gaps_walked, 0);
+    ck_assert_uint_eq(asks->caught, 0);
+
+    lost = trap_set((struct trap){.type = MSG_CLASS_NOTICES, .drop = true});
+    change(do_rename, weak, "f", strong, "f");
+    run_ms(5000);
+    miss_notices();
+    trap_stop(lost);
+    AWAIT(has_parity(ino, 2));
+    assert_decodes(ino);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {a_renamed_file_follows, nodes_that_were_down_follow_a_renamed_directory, a_copy_has_its_class,
                                   a_hard_link_has_its_class, undecided_data_keeps_its_replicas, a_gap_in_the_notices_starts_a_walk,
                                   stripes_follow_the_safest_code_beside_the_default_class,
                                   a_round_spares_the_replicas_of_a_file_that_has_left_its_class,
-                                  a_round_spares_the_safer_stripe_of_a_file_that_has_left_its_class};
+                                  a_round_spares_the_safer_stripe_of_a_file_that_has_left_its_class,
+                                  a_walk_for_notices_spares_the_stripes_that_have_their_class};
 
     return cases_run("class-sharing", tests, ARRAY_SIZE(tests));
 }

@@ -453,16 +453,19 @@ void span_list_row_put(struct chunk_store *cs, const struct chunk *c, bool new_v
 }
 
 /* The row is an entry, or that of a @chunk. Stubs get a round in any class, which checks that they have stripes. */
-static int note_row(struct span_list *l, const struct row_key *row, const struct row_summary *chunk)
+static int note_row(struct span_list *l, const struct row_key *row, const struct row_summary *chunk, bool checks)
 {
+    const uint8_t of_entry = checks ? SPAN_WALKED : SPAN_NOTICED;
     struct chunk_key key;
 
     chunk_key_get(row->bytes, &key);
     if (row->len == ENTRY_KEY_BYTES)
-        return note(l, key_field_get(row->bytes + 2, 8), (uint32_t)key_field_get(row->bytes + 10, 4), SPAN_WALKED, 0);
-    if (!chunk->stubs && chunk->stored_end <= (l->small_files || key.index ? 0 : SMALL_BLOCKS))
+        return note(l, key_field_get(row->bytes + 2, 8), (uint32_t)key_field_get(row->bytes + 10, 4), of_entry, 0);
+    if (checks && chunk->stubs)
+        return note(l, key.ino, key.index / SPAN_CHUNKS, SPAN_WALKED | SPAN_URGENT, chunk->mtime);
+    if (chunk->stored_end <= (l->small_files || key.index || chunk->stubs ? 0 : SMALL_BLOCKS))
         return 0;
-    return note(l, key.ino, key.index / SPAN_CHUNKS, SPAN_WALKED | (chunk->stubs ? SPAN_URGENT : 0), chunk->mtime);
+    return note(l, key.ino, key.index / SPAN_CHUNKS, SPAN_WALKED, chunk->mtime);
 }
 
 /* Deletions need the rest of the reserve. */
@@ -471,7 +474,7 @@ static bool lacks_space(const struct span_list *l)
     return l->cs->space_free < l->cs->reserve / 2 || l->cs->fast.free < l->cs->fast.reserve / 2;
 }
 
-static int note_rows(struct fiber *f, struct span_list *l, struct row_key from, struct row_key to)
+static int note_rows(struct fiber *f, struct span_list *l, struct row_key from, struct row_key to, bool checks)
 {
     struct scan *sc = scan_new(f, l, from, to);
 
@@ -479,18 +482,18 @@ static int note_rows(struct fiber *f, struct span_list *l, struct row_key from, 
         if (lacks_space(l))
             return -TC_E_NOSPC;
         for (uint32_t i = 0; i < sc->n && sc->status == 0; i++) {
-            sc->status = note_row(l, &sc->keys[i], &sc->chunks[i]);
+            sc->status = note_row(l, &sc->keys[i], &sc->chunks[i], checks);
             (void)fiber_yield(f);
         }
     }
     return sc->status;
 }
 
-int span_list_walk(struct fiber *f, struct span_list *l)
+int span_list_walk(struct fiber *f, struct span_list *l, bool checks)
 {
-    const int r = note_rows(f, l, (struct row_key){"we", 2}, (struct row_key){"wf", 2});
+    const int r = note_rows(f, l, (struct row_key){"we", 2}, (struct row_key){"wf", 2}, checks);
 
-    return r < 0 ? r : note_rows(f, l, (struct row_key){"c", 1}, (struct row_key){"d", 1});
+    return r < 0 ? r : note_rows(f, l, (struct row_key){"c", 1}, (struct row_key){"d", 1}, checks);
 }
 
 struct span_walk span_list_last_walk(struct span_list *l)

@@ -14,6 +14,7 @@ enum span_reason {
     SPAN_CHANGED = 1, /* One of its chunks has changed. */
     SPAN_WALKED = 2,  /* Its class may have changed. */
     SPAN_URGENT = 4,  /* Its stripes need a round even if it is not idle. */
+    SPAN_NOTICED = 8, /* Its class may have changed, which calls for a round only if this node has fragments of another class. */
 };
 
 /* Each entry is in one queue. The first three are sorted into others when they are due, and the rest get rounds. */
@@ -74,8 +75,8 @@ void span_list_close(struct span_list *l); /* accepts NULL */
 TC_MUST_CHECK int span_list_erase(struct fiber *f, struct span_list *l);
 
 int span_list_note(struct span_list *l, uint64_t ino, uint32_t span, uint8_t reasons);
-/* Notes the spans of all entries and all chunks as SPAN_WALKED. */
-TC_MUST_CHECK int span_list_walk(struct fiber *f, struct span_list *l);
+/* Notes the spans of all entries and all chunks as SPAN_WALKED. Unless the walk @checks stripes, it ignores stubs. */
+TC_MUST_CHECK int span_list_walk(struct fiber *f, struct span_list *l, bool checks);
 struct span_walk span_list_last_walk(struct span_list *l); /* zeroed if there was none */
 TC_MUST_CHECK int span_list_record_walk(struct span_list *l, struct span_walk walk);
 /* Notes the spans of one file's chunks likewise. */

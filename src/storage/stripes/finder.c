@@ -129,7 +129,7 @@ static int note_layout(struct fiber *f, struct finder *d, uint64_t layout, uint8
     return r;
 }
 
-static int note_fragments(struct fiber *f, struct finder *d, bool only_closed)
+static int note_fragments(struct fiber *f, struct finder *d, bool only_closed, uint8_t reasons)
 {
     const struct classes *c = d->s->map->classes;
     uint64_t layouts[LAYOUTS_MAX];
@@ -141,7 +141,7 @@ static int note_fragments(struct fiber *f, struct finder *d, bool only_closed)
             layouts[n++] = c->layouts[i].id;
     }
     for (uint32_t i = 0; r == 0 && i < n; i++)
-        r = note_layout(f, d, layouts[i], only_closed ? SPAN_URGENT : SPAN_URGENT | SPAN_WALKED);
+        r = note_layout(f, d, layouts[i], reasons);
     return r;
 }
 
@@ -151,12 +151,17 @@ static struct span_walk walk_wanted(const struct finder *d)
     return (struct span_walk){d->s->map->classes->last_command, d->scrub_ended ? d->scrub_ended : d->walked.scrub};
 }
 
-static uint64_t next_walk(const struct finder *d)
+/* The walk after a command or a scrub checks every stripe. One that only notices require looks for data in the wrong class. */
+static bool owes_checks(const struct finder *d)
 {
     const struct span_walk wanted = walk_wanted(d);
-    const bool covered = wanted.command == d->walked.command && wanted.scrub == d->walked.scrub;
 
-    if (!covered)
+    return wanted.command != d->walked.command || wanted.scrub != d->walked.scrub;
+}
+
+static uint64_t next_walk(const struct finder *d)
+{
+    if (owes_checks(d))
         return d->walks.until;
     return d->notices.gaps == d->notices.gaps_walked ? UINT64_MAX : MAX(d->walks.until, d->notices.rest_until);
 }
@@ -166,11 +171,14 @@ static int walk(struct fiber *f, void *finder)
     struct finder *d = finder;
     const struct span_walk wanted = walk_wanted(d);
     const uint64_t gaps = d->notices.gaps, began = env_now(f->env);
+    const bool checks = owes_checks(d);
 
     d->walking = true;
     if (next_walk(d) > env_now(f->env)) {
-        (void)note_fragments(f, d, true);
-    } else if (span_list_walk(f, d->list) < 0 || note_fragments(f, d, false) < 0 || span_list_record_walk(d->list, wanted) < 0) {
+        (void)note_fragments(f, d, true, SPAN_URGENT);
+    } else if (span_list_walk(f, d->list, checks) < 0 ||
+               note_fragments(f, d, false, checks ? SPAN_URGENT | SPAN_WALKED : SPAN_NOTICED) < 0 ||
+               span_list_record_walk(d->list, wanted) < 0) {
         back_off(d, &d->walks, RETRY_MAX_S);
     } else {
         d->walked = wanted;

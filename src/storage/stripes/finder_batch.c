@@ -96,21 +96,22 @@ static uint32_t shares_in(struct fiber *f, const struct visit *v, const struct l
             shares += h.n_blocks * BLOCK_SHARES / (h.k + h.m);
     }
     fiber_release(f, mark);
-    return shares;
+    return r < 0 ? 1 : shares; /* A failed listing must not look like the absence of fragments. */
 }
 
-/* Updates what this node holds of the span in other classes. Closed layouts are left out, because the leader counts them whole. */
-static void measure_fragments(struct fiber *f, struct visit *v)
+/* Returns what this node holds of the span in other classes. Closed layouts are left out, because the leader counts them whole. */
+static uint32_t foreign_shares(struct fiber *f, const struct visit *v)
 {
     const struct storage_server *s = v->d->s;
+    uint32_t shares = 0;
 
-    v->e.shares = 0;
-    for (uint32_t i = 0; v->e.class_id != CLASS_DEFAULT && (v->e.reasons & SPAN_URGENT) && i < layout_count(s->map->classes); i++) {
+    for (uint32_t i = 0; i < layout_count(s->map->classes); i++) {
         const struct layout *l = &s->map->classes->layouts[i];
 
         if (!l->closed && l->class_id != v->e.class_id && fragments_of_layout(s->cs, l->id).shares)
-            v->e.shares += shares_in(f, v, l);
+            shares += shares_in(f, v, l);
     }
+    return shares;
 }
 
 /* Chooses the entry's queue and time. */
@@ -234,19 +235,21 @@ static int visit(struct fiber *f, void *arg)
     const enum span_queue from = e->queue;
     const uint64_t now = finder_time(v->d);
 
+    if ((e->reasons & SPAN_NOTICED) && e->class_id && !v->provisional)
+        e->reasons = (uint8_t)((e->reasons ^ SPAN_NOTICED) | (foreign_shares(f, v) ? SPAN_URGENT : 0));
     if (v->state == INO_UNKNOWN && e->failures < QUICK_RETRIES) { /* With asynchronous metadata, the data can precede the file. */
         e->class_id = e->blocks = e->shares = 0;
         e->queue = SPAN_NEW;
         e->due = now + (++e->failures * NS_PER_S);
     } else if ((v->state == INO_DEAD && !(e->reasons & SPAN_URGENT)) || (e->class_id == CLASS_DEFAULT && e->reasons == SPAN_WALKED)) {
         e->reasons = 0;
-    } else {
+    } else if (e->reasons) {
         e->since = e->since ? MIN(e->since, now) : now;
         if (from < SPAN_READY && e->failures > QUICK_RETRIES) /* Its circumstances have changed, so it gets one more quick try. */
             e->failures = QUICK_RETRIES;
         measure(f, v);
         if (from < SPAN_READY || e->failures)
-            measure_fragments(f, v);
+            e->shares = e->class_id != CLASS_DEFAULT && (e->reasons & SPAN_URGENT) ? foreign_shares(f, v) : 0;
         sort(v, now);
         if (from >= SPAN_READY && e->queue == from && e->due <= now)
             run_round(f, v);
