@@ -15,7 +15,8 @@
 #define ERROR_RETRY_MAX_S 8     /* while the leader or the index fails, and for stalled entries on a node that is short of space */
 #define RETRY_MAX_S 60          /* for stalled entries and failed walks */
 #define CLOSED_RETRY_MAX_S 3600 /* between walks of closed layouts */
-#define WALK_REST_FACTOR 10     /* Notices cause no walk for this multiple of the last one's duration. */
+#define WALK_REST_FACTOR 10     /* Notices cause no walk for this multiple of the last one's duration, ... */
+#define WALK_REST_MAX_S 600     /* ... up to this limit, because the duration may include a stall of the process. */
 #define TEST_DELAY_MAX_S 4
 
 uint64_t finder_delay_ns(const struct finder *d, uint64_t seconds)
@@ -183,7 +184,7 @@ static int walk(struct fiber *f, void *finder)
     } else {
         d->walked = wanted;
         d->notices.gaps_walked = gaps;
-        d->notices.rest_until = env_now(f->env) + (WALK_REST_FACTOR * (env_now(f->env) - began));
+        d->notices.rest_until = env_now(f->env) + MIN(WALK_REST_FACTOR * (env_now(f->env) - began), WALK_REST_MAX_S * NS_PER_S);
         (void)notices_record(d); /* After a failure, a restart would only repeat the walk. */
         span_list_mark(d->list);
         d->walks.delay_ns = d->closed.delay_ns = 0;
