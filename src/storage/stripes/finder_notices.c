@@ -39,7 +39,7 @@ int notices_fetch(struct fiber *f, struct finder *d)
         return r;
     n->gaps += res.walk;
     n->done = res.last;
-    n->last = res.inos.n ? MAX(n->last, res.last) : res.last;
+    n->last = res.last > req.after ? MAX(n->last, res.last) : res.last;
     return notices_record(d);
 }
 
