@@ -314,7 +314,7 @@ void world_place(struct world *w, const int *voters, const int *next)
 struct world *world_new(uint64_t seed, int n)
 {
     struct world *w = tc_calloc(1, sizeof(*w));
-    char name[8];
+    char name[16];
 
     w->sim = sim_new(seed);
     w->m = sim_node_new(w->sim, "m");

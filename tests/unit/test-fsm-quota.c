@@ -91,7 +91,7 @@ START_TEST(no_more_than_asked)
 {
     struct fsm_lease l;
     uint64_t last = 0;
-    char name[8];
+    char name[16];
 
     start();
     ck_assert_int_eq(quota(dir, (struct quota_req){.mask = QUOTA_BYTES, .bytes = 256 * MIB}), 0);

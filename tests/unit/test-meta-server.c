@@ -75,7 +75,7 @@ START_TEST(listing_rows)
 {
     struct readdir_req readdir = {.ino = INO_ROOT, .max = 100, .plus = true, .want = LEASE_S, .want_dir = LEASE_S};
     struct readdir_res list;
-    char name[8];
+    char name[16];
     unsigned rows;
 
     for (int i = 0; i < 50; i++) {

@@ -272,7 +272,7 @@ static void world_new(uint64_t seed, bool format)
     memset(acked_index, 0, sizeof acked_index);
     acked = lost = 0;
     for (int i = 0; i < MEMBERS; i++) {
-        char host[8];
+        char host[16];
 
         members[i].id = (uint32_t)i + 1;
         snprintf(host, sizeof host, "m%d", i + 1);
