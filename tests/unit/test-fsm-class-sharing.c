@@ -24,13 +24,18 @@ static void purge(uint64_t dir, const char *name, uint64_t ino)
     OK(w_reap(&w, ino));
 }
 
-static void snapshot(bool remove)
+static void sweep(void)
 {
     struct fsm_snapshot s;
 
-    OK(REQUEST(MSG_SNAPSHOT, snapshot_req, .ino = INO_ROOT, .name = wire_str_of("s"), .remove = remove));
     while (fsm_snapshot_ended(w.f, &s))
         OK(APPLY(CMD_SNAPSHOT_SWEEP, cmd_snapshot_sweep, .k = s.k));
+}
+
+static void snapshot(bool remove)
+{
+    OK(REQUEST(MSG_SNAPSHOT, snapshot_req, .ino = INO_ROOT, .name = wire_str_of("s"), .remove = remove));
+    sweep();
 }
 
 /* Reads the new notices, and returns how many name @ino, or any inode for 0. */
@@ -341,6 +346,7 @@ START_TEST(trees_keep_their_class_outside_the_namespace)
         OK(wire_decode(slice_of(w.res.body->data, w.res.body->len), &clone_tree_res_schema, &w.a, &res));
     }
     DUE(file, NARROW);
+    sweep(); /* The clone was made from a snapshot. */
     OK(REQUEST(MSG_TRASH, trash_req, .op = TRASH_DROP, .dir = dirs[WIDE], .name = wire_str_of("other"), .keep = 600));
     OK(wire_decode(slice_of(w.res.body->data, w.res.body->len), &trash_res_schema, &w.a, &dropped));
     world_reopen(&w);
@@ -491,11 +497,53 @@ START_TEST(the_end_of_a_directory_without_a_class_starts_a_walk)
     purge(sub, "file", file);
     OK(w_unlink(&w, plain, "sub", true));
     DUE(file, DEFAULT);
-    (void)noticed(0);
+    notices_read = fsm_reclassify_state(w.f).notices;
     OK(w_reap(&w, sub));
     DUE(file, NARROW);
     OK(fsm_class_notices(w.f, notices_read, &w.a, &res));
     ck_assert(res.walk);
+}
+END_TEST
+
+static bool walk_is_noticed(void)
+{
+    struct class_notices_res res;
+
+    (void)settle();
+    OK(fsm_class_notices(w.f, notices_read, &w.a, &res));
+    notices_read = res.last;
+    return res.walk;
+}
+
+START_TEST(a_move_starts_a_walk_only_if_snapshots_may_have_files_below_it)
+{
+    const uint64_t sub = make(dirs[WEAK], "sub", S_IFDIR), source = store(dirs[WEAK], "source", SIZE);
+    const uint64_t file = store(sub, "file", SIZE), clone = copy(source, sub, "clone");
+    uint64_t last_command;
+
+    OK(w_rename(&w, dirs[WEAK], "sub", dirs[WIDE], "sub", 0));
+    OK(w_rename(&w, dirs[WIDE], "sub", dirs[WEAK], "sub", 0));
+    ck_assert(!walk_is_noticed());
+    snapshot(false);
+    purge(sub, "file", file);
+    purge(sub, "clone", clone);
+    OK(w_rename(&w, dirs[WEAK], "sub", INO_ROOT, "sub", 0));
+    last_command = fsm_classes(w.f)->last_command;
+    assign(WIDE, make(INO_ROOT, "volume", S_IFDIR));
+    (void)make(dirs[WEAK], "new", S_IFDIR);
+    OK(w_rename(&w, dirs[WEAK], "new", dirs[WIDE], "new", 0));
+    ck_assert(!walk_is_noticed() && fsm_classes(w.f)->last_command == last_command);
+    OK(w_rename(&w, INO_ROOT, "sub", dirs[WIDE], "sub", 0));
+    ck_assert(walk_is_noticed());
+    DUE(file, WIDE);
+    DUE(source, WIDE);
+    assign(NARROW, sub);
+    ck_assert_uint_gt(fsm_classes(w.f)->last_command, last_command);
+    (void)settle();
+    DUE(source, NARROW);
+    snapshot(true);
+    (void)settle();
+    ck_assert_uint_eq(class_rows(), 0);
 }
 END_TEST
 
@@ -787,7 +835,8 @@ int main(void)
                                   a_name_in_the_default_class_hides_no_code_of_a_clone, a_retained_file_that_changes_its_class_is_noticed,
                                   a_retained_directory_that_changes_its_class_starts_a_walk, a_file_has_no_class_before_its_create,
                                   a_class_that_ends_with_its_directory_starts_a_walk, restarts_change_no_row,
-                                  the_end_of_a_directory_without_a_class_starts_a_walk, a_walk_hides_no_other_notice};
+                                  the_end_of_a_directory_without_a_class_starts_a_walk, a_walk_hides_no_other_notice,
+                                  a_move_starts_a_walk_only_if_snapshots_may_have_files_below_it};
     Suite *suite = suite_create("fsm-class-sharing");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

@@ -11,6 +11,7 @@
 struct class_notices_res;
 struct dir_settings;
 struct inode;
+struct work_budget;
 
 /* ---- fsm_class_rows.c ---- */
 
@@ -52,6 +53,8 @@ void fsm_count_kind(const struct fsm *f, uint64_t store, uint32_t counts[DISK_KI
 
 /* ---- fsm_class_dirs.c ---- */
 
+/* Whether any file may inherit its class from @dir. An empty directory may have files that only snapshots retain. */
+bool class_covers_files(const struct fsm *f, const struct inode *dir);
 int class_assign(struct fsm *f, uint64_t ino, uint64_t id);
 /* Call this before @in loses its name in @dir, so that it keeps its class in the trash. */
 void class_name_deleted(struct fsm *f, struct inode *in, const struct inode *dir);
@@ -80,10 +83,12 @@ void class_version_kept(struct fsm *f, struct inode *version, const struct inode
 /* Call these after @in has got a name in @to, and after it has lost one in @dir. @from is NULL unless it has moved. */
 void class_name_added(struct fsm *f, struct inode *in, const struct inode *from, const struct inode *to);
 void class_link_changed(struct fsm *f, const struct inode *in, const struct inode *dir, bool was_listed);
+/* The pre-image @removed of @ino is being deleted, and @older is the one before it. Both are encoded inodes. */
+void class_preimage_uncovered(struct fsm *f, uint64_t ino, struct slice removed, struct slice older, struct work_budget *budget);
 /* The inode has lost one of its pre-images, or is a frozen state that the last pre-image has released. */
 void class_released(struct fsm *f, uint64_t ino);
 void class_base_dropped(struct fsm *f, uint64_t ino, uint64_t state);
-/* The class of a directory that is not empty has been set, or the metadata has been restored without its snapshots. */
+/* The class of a directory that covers files has been set, or the metadata has been restored without its snapshots. */
 void reclassify_all(struct fsm *f);
 /* Call this at the end of every entry, before usage_finish(). */
 void reclassify_finish(struct fsm *f);

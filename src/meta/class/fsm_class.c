@@ -312,7 +312,7 @@ static bool may_move_data(struct fsm *f, const struct class_req *req)
 {
     const struct inode *dir = req->op == CLASS_SET && req->ino != INO_ROOT ? fsm_inode_get(f, req->ino) : NULL;
 
-    return !dir || dir->size || dir->version_rows;
+    return !dir || class_covers_files(f, dir);
 }
 
 int op_class(struct fsm *f, const struct cmd_class *cmd)

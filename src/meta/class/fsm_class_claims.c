@@ -9,12 +9,6 @@
 #include "common/wire/migration.h"
 #include "meta/class/reclassify_int.h"
 
-/*
- * Stripes never return to the default class, so its users must not hide the code that others need. A *demand* is therefore the safest class
- * among some users, or the safest code with this bit if another of them has the default class. It is 0 if there are no users.
- */
-#define AND_DEFAULT (UINT64_C(1) << 62)
-
 struct claim {
     uint64_t demand; /* 0: there is no claim */
     uint64_t files[BASES_MAX];
@@ -249,11 +243,15 @@ void claim_clone(struct reclassify *r, uint64_t ino, const struct inode *clone)
     if (clone && clone->state.file) {
         c = clone->state.kept_rows ? old : c;
     } else if (!clone && old.demand) {
-        const uint64_t retained = class_of_retained(r->f, ino);
+        const uint64_t retained = demand_of_retained(r->f, ino);
 
         work_spend(&r->budget, WORK_ITERATORS, 8);
         c = retained ? old : c;
-        c.demand = retained;
+        c.demand = retained == DEMAND_UNKNOWN ? old.demand : retained;
+        if (retained)
+            row_put(r->f, class_key(ROW_RETAINED, ino), "", 0);
+        else
+            row_del(r->f, class_key(ROW_RETAINED, ino));
     } else if (clone && clone->base.state && (old.demand || has_class(r->f, clone))) {
         c = claim_on_chain(r, clone->base.state, demand_of_names(r->f, clone));
     }
@@ -281,7 +279,7 @@ uint64_t fsm_class_of(struct fsm *f, uint64_t ino)
     if (!f->classes)
         return CLASS_DEFAULT;
     in = ino_is_view(ino) ? NULL : inode_peek(f, ino, &room);
-    id = in ? class_of_names(f, in) : class_of_retained(f, ino);
+    id = in ? class_of_names(f, in) : demand_class(demand_of_retained(f, ino));
     return id ? id : class_of_dir(f, NULL);
 }
 
@@ -301,7 +299,7 @@ uint64_t fsm_class_due(struct fsm *f, uint64_t ino)
         if (claims_outdated(&p) && (clones || (in && in->listed) || (p.scan == SCAN_INODES && has_states(f, ino))))
             return CLASS_PROVISIONAL;
     }
-    id = class_safer(f->classes, clones, in ? class_of_names(f, in) : class_of_retained(f, ino));
+    id = class_safer(f->classes, clones, in ? class_of_names(f, in) : demand_class(demand_of_retained(f, ino)));
     if (!id && !fsm_ino_state(f, ino)) /* The data of a small file can precede its create, which may also be lost. */
         return CLASS_DEFAULT | CLASS_PROVISIONAL;
     if (!id) /* If nothing says who uses the blocks, they stay as they are. */
@@ -318,7 +316,7 @@ uint64_t fsm_class_of_stripes(struct fsm *f, uint64_t ino)
     if (!claims_enabled(f) || ino_is_view(ino))
         return 0;
     in = inode_peek(f, ino, &room);
-    own = !in ? class_of_retained(f, ino) : has_class(f, in) ? class_of_home(f, in) : 0;
+    own = !in ? demand_of_retained(f, ino) : has_class(f, in) ? class_of_home(f, in) : 0;
     others = demand_join(f, tally_demand(f, ROW_CLONES, ino), tally_demand(f, ROW_LINKS, ino));
     return demand_code(demand_join(f, own, others));
 }

@@ -8,6 +8,11 @@ enum { UPLOADS_DEPTH = 3 };    /* The deepest files are those in .tercet/s3/ID. 
 enum { STAGED_DEPTH = 64 };    /* A tree that the gateway copies there may be deeper, but such files are then not cloned. */
 enum { RETAINED_DEPTH = 32 };  /* Below more deleted directories than this, a deleted file stays as it is. */
 
+bool class_covers_files(const struct fsm *f, const struct inode *dir)
+{
+    return dir->size || dir->version_rows || (claims_enabled(f) && snapshots_may_see(f, dir));
+}
+
 /* Clients do not cache a directory's class, so this recalls no lease. */
 int class_assign(struct fsm *f, uint64_t ino, uint64_t id)
 {
@@ -19,7 +24,7 @@ int class_assign(struct fsm *f, uint64_t ino, uint64_t id)
         return -TC_E_NOTDIR;
     dir_skips_end(f, dir);
     class_dir_set(f, dir, id);
-    if (dir->size || dir->version_rows)
+    if (class_covers_files(f, dir))
         reclassify_all(f);
     return 0;
 }
@@ -57,22 +62,29 @@ uint64_t class_of_home(struct fsm *f, const struct inode *in)
     return in->class_id ? class_resolve(f, in->class_id) : class_of_dir(f, NULL);
 }
 
-uint64_t class_of_retained(struct fsm *f, uint64_t ino)
+uint64_t demand_of_preimage(struct fsm *f, const struct inode *preimage)
 {
-    struct inode old;
+    struct inode old = *preimage;
 
-    if (!f->past || ino_is_view(ino) || !preimage_last_inode(f, ino, &old))
-        return 0;
     for (unsigned depth = 0; depth < RETAINED_DEPTH; depth++) {
         const uint64_t above = S_ISDIR(old.mode) ? old.parent : old.home;
         const struct inode *dir = above ? fsm_inode_get(f, above) : NULL;
 
         if (class_recorded(&old) && (S_ISDIR(old.mode) || !above))
             return class_resolve(f, class_recorded(&old));
-        if (dir || !above || !preimage_last_inode(f, above, &old))
+        if (dir || !above)
             return class_of_dir(f, dir);
+        if (!preimage_last_inode(f, above, &old))
+            break;
     }
-    return CLASS_DEFAULT;
+    return DEMAND_UNKNOWN;
+}
+
+uint64_t demand_of_retained(struct fsm *f, uint64_t ino)
+{
+    struct inode old;
+
+    return f->past && !ino_is_view(ino) && preimage_last_inode(f, ino, &old) ? demand_of_preimage(f, &old) : 0;
 }
 
 static bool is_among(uint32_t disks, unsigned kinds)
@@ -120,13 +132,16 @@ bool holds_staged_files(struct fsm *f, const struct inode *dir)
     return is_below_uploads(f, dir, STAGED_DEPTH);
 }
 
-/* A tree that enters the trash whole gets the root as its parent, so it could no longer inherit its class. */
+/*
+ * A tree that enters the trash whole gets the root as its parent, so it could no longer inherit its class. Other deleted directories must
+ * not inherit one either, because the visit of their parent would not find them.
+ */
 void class_name_deleted(struct fsm *f, struct inode *in, const struct inode *dir)
 {
     if (f->classes && S_ISREG(in->mode) && in->nlink == 1)
         in->class_id = class_given(f, dir);
     else if (claims_enabled(f) && S_ISDIR(in->mode))
-        in->deleted_class = class_given(f, dir);
+        in->deleted_class = MAX(class_given(f, dir), (uint64_t)CLASS_DEFAULT);
 }
 
 void class_describe(struct fsm *f, const struct inode *dir, struct dir_settings *out)

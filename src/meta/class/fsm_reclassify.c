@@ -14,6 +14,7 @@ enum change_kind {
     CHANGE_MOVED,        /* @ino has another directory. @changed says whether it may have another class too. */
     CHANGE_LINK,         /* @ino has gained or lost a name in @dir. @changed says whether TAB_NAMES has that row now. */
     CHANGE_RELEASED,     /* @ino has lost a pre-image, or its base, which @dir then names. */
+    CHANGE_RETAINED,     /* @ino, which only snapshots retain, has another class. With 0, any such file may have. */
     CHANGE_CLASS_IS_SET,
 };
 
@@ -115,10 +116,17 @@ static void scan_begin(struct reclassify *r, uint64_t scan)
 }
 
 /* An earlier scan is followed by this one anyway. */
-static void scan_claims_again(struct reclassify *r)
+static void scan_again(struct reclassify *r, enum reclassify_scan scan)
 {
-    if (r->progress.scan >= SCAN_CLAIMS)
-        scan_begin(r, SCAN_CLAIMS);
+    if (r->progress.scan >= scan)
+        scan_begin(r, scan);
+}
+
+/* No directory lists the files that only snapshots retain, so the nodes must walk. The clones among them have an index. */
+static void retained_changed(struct reclassify *r)
+{
+    scan_again(r, SCAN_RETAINED);
+    notice_add(r, 0);
 }
 
 /* ---- What operations record ---- */
@@ -156,19 +164,57 @@ void class_link_changed(struct fsm *f, const struct inode *in, const struct inod
         record_link(f, in, in->home);
 }
 
+static bool passes_class_on(const struct fsm *f, const struct inode *in)
+{
+    return S_ISDIR(in->mode) ? (in->size || in->version_rows) && !in->class_id : may_be_striped(f, in);
+}
+
+/* Even a new directory may have older ones below it, so any snapshot counts unless it is empty. */
+static bool may_pass_class_to_snapshots(struct fsm *f, const struct inode *dir)
+{
+    const struct inode *oldest = dir->size ? fsm_inode_get(f, INO_ROOT) : dir;
+
+    return !dir->class_id && oldest && snapshots_may_see(f, oldest);
+}
+
 void class_name_added(struct fsm *f, struct inode *in, const struct inode *from, const struct inode *to)
 {
+    const uint64_t deleted_class = in->deleted_class;
+
     in->deleted_class = 0;
     if (!claims_enabled(f))
         return;
+    if (S_ISDIR(in->mode) && (from ? from != to : in->made_by != f->index) && may_pass_class_to_snapshots(f, in)) {
+        const uint64_t before = from ? class_of_dir(f, from) : deleted_class ? class_resolve(f, deleted_class) : 0;
+
+        if (before != class_of_dir(f, to))
+            record(f, (struct class_change){.kind = CHANGE_RETAINED});
+    }
     class_link_changed(f, in, to, false);
     if (from)
         class_link_changed(f, in, from, false);
-    if (S_ISDIR(in->mode) ? (in->size || in->version_rows) && !in->class_id : may_be_striped(f, in) && (from || !in->listed)) {
+    if (passes_class_on(f, in) && (from || !in->listed)) {
         const bool changed = !from || (from != to && (class_of_dir(f, from) != class_of_dir(f, to) || holds_uploads(f, from)));
 
         record(f, (struct class_change){.kind = CHANGE_MOVED, .ino = in->ino, .changed = changed});
     }
+}
+
+static bool is_in_same_place(const struct inode *a, const struct inode *b)
+{
+    return (S_ISDIR(a->mode) ? a->parent == b->parent : a->home == b->home) && a->class_id == b->class_id &&
+           a->deleted_class == b->deleted_class;
+}
+
+void class_preimage_uncovered(struct fsm *f, uint64_t ino, struct slice removed, struct slice older, struct work_budget *budget)
+{
+    struct inode was, now;
+
+    if (!claims_enabled(f) || !inode_decode(removed, ino, &was) || !inode_decode(older, ino, &now) || is_in_same_place(&was, &now))
+        return;
+    work_spend(budget, WORK_ITERATORS, 8);
+    if (!fsm_inode_get(f, ino) && demand_of_preimage(f, &was) != demand_of_preimage(f, &now))
+        record(f, (struct class_change){.kind = CHANGE_RETAINED, .ino = S_ISDIR(now.mode) ? 0 : ino});
 }
 
 void class_released(struct fsm *f, uint64_t ino)
@@ -195,7 +241,7 @@ static void inherit_again(struct reclassify *r, const struct inode *in)
         if (in->size)
             task_add(r, in->ino, true);
         if (in->version_rows) { /* Noncurrent versions have no directory entries. */
-            scan_claims_again(r);
+            scan_again(r, SCAN_CLAIMS);
             notice_add(r, 0);
         }
     } else if (may_be_striped(r->f, in) && class_of_home(r->f, in) != CLASS_DEFAULT) {
@@ -225,8 +271,14 @@ static void follow_change(struct reclassify *r, const struct class_change *c)
         if (has_claiming_clones(r->f, c->ino) && !inode_peek(r->f, c->ino, &room))
             notice_add(r, c->ino);
         break;
+    case CHANGE_RETAINED:
+        if (c->ino)
+            notice_add(r, c->ino);
+        else
+            retained_changed(r);
+        break;
     case CHANGE_CLASS_IS_SET:
-        scan_claims_again(r);
+        scan_again(r, SCAN_CLAIMS);
         break;
     }
 }
@@ -240,11 +292,11 @@ static bool is_relevant(const struct fsm *f, const struct inode *in)
 
 static void follow_removal(struct reclassify *r, const struct inode *in)
 {
-    const uint64_t retained = class_of_retained(r->f, in->ino);
+    const uint64_t retained = demand_of_retained(r->f, in->ino);
 
     if (S_ISDIR(in->mode)) { /* Files that only snapshots retain below it had its class, and no directory lists them. */
-        if (retained > CLASS_DEFAULT && retained != class_of_dir(r->f, in))
-            notice_add(r, 0);
+        if (retained && retained != DEMAND_UNKNOWN && retained != class_of_dir(r->f, in))
+            retained_changed(r);
     } else if (has_claiming_clones(r->f, in->ino) || (retained && retained != class_of_home(r->f, in))) {
         notice_add(r, in->ino);
     }
@@ -348,9 +400,9 @@ static void run_task(struct reclassify *r)
 static void scan_row(struct reclassify *r, struct slice key, struct slice value)
 {
     struct reclassify_progress *p = &r->progress;
-    const size_t start = p->scan == SCAN_CLAIMS ? 9 : 1;
+    const size_t start = p->scan >= SCAN_CLAIMS ? 9 : 1;
     const uint64_t ino = p->scanned[0] = key_get_u64(key, start);
-    const uint64_t dir = p->scanned[1] = p->scan == SCAN_INODES ? 0 : key_get_u64(key, start + 8);
+    const uint64_t dir = p->scanned[1] = p->scan == SCAN_INODES || p->scan == SCAN_RETAINED ? 0 : key_get_u64(key, start + 8);
     struct inode room;
     const struct inode *in;
 
@@ -367,14 +419,22 @@ static void scan_row(struct reclassify *r, struct slice key, struct slice value)
         claim_link(r, ino, dir, true);
 }
 
+static struct kv_iter *rows_to_scan(struct fsm *f, const struct reclassify_progress *p, struct row_bounds *bounds)
+{
+    const uint8_t table = p->scan == SCAN_INODES ? TAB_INODE : TAB_NAMES;
+
+    if (p->scan == SCAN_CLAIMS)
+        return row_iter(f, bounds, claim_key(p->scanned[0], p->scanned[1] + 1), class_key(ROW_CLAIM + 1, 0));
+    if (p->scan == SCAN_RETAINED)
+        return row_iter(f, bounds, class_key(ROW_RETAINED, p->scanned[0] + 1), class_key(ROW_RETAINED + 1, 0));
+    return row_iter(f, bounds, key_u64x2(table, p->scanned[0], p->scanned[1] + 1), key_table((uint8_t)(table + 1)));
+}
+
 static void run_scan(struct reclassify *r)
 {
     const struct reclassify_progress *p = &r->progress;
-    const uint8_t table = p->scan == SCAN_INODES ? TAB_INODE : TAB_NAMES;
     struct row_bounds bounds;
-    struct kv_iter *it = p->scan == SCAN_CLAIMS
-                             ? row_iter(r->f, &bounds, claim_key(p->scanned[0], p->scanned[1] + 1), class_key(ROW_CLAIM + 1, 0))
-                             : row_iter(r->f, &bounds, key_u64x2(table, p->scanned[0], p->scanned[1] + 1), key_table((uint8_t)(table + 1)));
+    struct kv_iter *it = rows_to_scan(r->f, p, &bounds);
 
     work_spend(&r->budget, WORK_ITERATORS, 1);
     for (; kv_iter_valid(it) && may_continue(r); kv_iter_next(it))

@@ -9,7 +9,7 @@
 /* The first number in the keys of TAB_CLASS (DISK_FORMAT.md). */
 enum class_row {
     ROW_CLASSES, ROW_LAYOUT, ROW_FORWARD, ROW_DIRECTORY,
-    ROW_PROGRESS, ROW_TASK, ROW_NOTICE, ROW_CLAIM, ROW_LINKS, ROW_CLONES, /* from LEVEL_POSIX */
+    ROW_PROGRESS, ROW_TASK, ROW_NOTICE, ROW_CLAIM, ROW_LINKS, ROW_CLONES, ROW_RETAINED, /* from LEVEL_POSIX */
 };
 
 static inline struct key class_key(enum class_row row, uint64_t id)
@@ -17,8 +17,15 @@ static inline struct key class_key(enum class_row row, uint64_t id)
     return key_u64x2(TAB_CLASS, row, id);
 }
 
+/*
+ * Stripes never return to the default class, so its users must not hide the code that others need. A *demand* is therefore the safest class
+ * among some users, or the safest code with this bit if another of them has the default class. It is 0 if there are no users.
+ */
+#define AND_DEFAULT (UINT64_C(1) << 62)
+#define DEMAND_UNKNOWN AND_DEFAULT /* It moves neither replicas nor stripes. */
+
 /* The scans, in their order. The first two run once, and count the clones and hard links that are older than the claims. */
-enum reclassify_scan { SCAN_INODES, SCAN_LINKS, SCAN_CLAIMS, SCAN_NONE };
+enum reclassify_scan { SCAN_INODES, SCAN_LINKS, SCAN_CLAIMS, SCAN_RETAINED, SCAN_NONE };
 
 struct reclassify_progress {
     uint64_t scan, scanned[2];      /* enum reclassify_scan, and the last key that it has passed */
@@ -55,8 +62,10 @@ static inline bool may_be_striped(const struct fsm *f, const struct inode *in)
 /* These return a class that exists, or CLASS_DEFAULT. The first accepts NULL for the root, and the second ignores hard links. */
 uint64_t class_of_dir(struct fsm *f, const struct inode *dir);
 uint64_t class_of_home(struct fsm *f, const struct inode *in);
-/* The class of a file that no longer exists, or 0 if no snapshot retains it. */
-uint64_t class_of_retained(struct fsm *f, uint64_t ino);
+/* The demand of an inode that no longer exists, or 0 if no snapshot retains it. */
+uint64_t demand_of_retained(struct fsm *f, uint64_t ino);
+/* The demand that it has while @preimage is its newest pre-image. */
+uint64_t demand_of_preimage(struct fsm *f, const struct inode *preimage);
 /* Whether the files in @dir, which may be NULL, are uploads. */
 bool holds_uploads(struct fsm *f, const struct inode *dir);
 /* The same, but it also covers the trees that the gateway is copying, and costs more. */

@@ -292,6 +292,11 @@ static uint32_t first_since(const struct past *p, const struct inode *in)
     return at < p->n ? p->list[at]->k : UINT32_MAX;
 }
 
+bool snapshots_may_see(const struct fsm *f, const struct inode *in)
+{
+    return f->past && first_since(f->past, in) != UINT32_MAX;
+}
+
 static const struct viewers *viewers_of(struct fsm *f, const struct inode *in)
 {
     struct past *p = f->past;
@@ -536,6 +541,21 @@ static uint32_t sweep_seek(struct kv_iter *it, const struct key *row, const stru
     return before;
 }
 
+/* The inode's pre-image @removed is being deleted, so the one with the number @before may become its newest. */
+static void uncover(struct fsm *f, const struct key *row, struct slice removed, uint32_t before, struct work_budget *budget)
+{
+    struct kv_value value = {0};
+    struct viewers s;
+    struct slice older;
+    bool present;
+
+    if (!f->classes || row_get(f, preimage_key(row, before), &value) < 0)
+        return;
+    if (preimage_decode(value_slice(&value), &s, &present, &older) && present)
+        class_preimage_uncovered(f, key_get_u64(key_slice(row), 1), removed, older, budget);
+    kv_value_free(&value);
+}
+
 /* Passes the pre-image on to the next older snapshot that sees it, or deletes it if there is none. @it is an iterator over table `h`. */
 static void sweep_one(struct fsm *f, struct kv_iter *it, uint32_t k, const struct key *kept, struct work_budget *budget)
 {
@@ -575,6 +595,8 @@ static void sweep_one(struct fsm *f, struct kv_iter *it, uint32_t k, const struc
         if (!older) { /* Otherwise nothing was written between the two snapshots. */
             data_swept(f, ino, k, old);
             class_released(f, ino);
+            if (before)
+                uncover(f, &row, old, before, budget);
             base_row_kept(f, old, false);
         }
     }

@@ -65,6 +65,8 @@ void preimage_save_row(struct fsm *f, const struct key *row);
 bool preimage_save_inode(struct fsm *f, struct inode *in);
 /* Does the same for inode_flush(), which has just taken @in from the list of dirty inodes. */
 void preimage_save_flushed(struct fsm *f, struct inode *in);
+/* Returns whether @in may have existed when any of the snapshots was taken. */
+bool snapshots_may_see(const struct fsm *f, const struct inode *in);
 /* Decodes the newest pre-image of an inode, and returns whether there is one. */
 bool preimage_last_inode(struct fsm *f, uint64_t ino, struct inode *out);
 /* Call this before @in loses a name or moves to another directory. */
