@@ -83,6 +83,8 @@ void class_version_kept(struct fsm *f, struct inode *version, const struct inode
 /* Call these after @in has got a name in @to, and after it has lost one in @dir. @from is NULL unless it has moved. */
 void class_name_added(struct fsm *f, struct inode *in, const struct inode *from, const struct inode *to);
 void class_link_changed(struct fsm *f, const struct inode *in, const struct inode *dir, bool was_listed);
+/* Call this before @in loses its name in @dir, but after it has become a noncurrent version if it does. */
+void class_name_lost(struct fsm *f, const struct inode *in, const struct inode *dir);
 /* The pre-image @removed of @ino is being deleted, and @older is the one before it. Both are encoded inodes. */
 void class_preimage_uncovered(struct fsm *f, uint64_t ino, struct slice removed, struct slice older, struct work_budget *budget);
 /* The inode has lost one of its pre-images, or is a frozen state that the last pre-image has released. */

@@ -142,6 +142,7 @@ void class_name_deleted(struct fsm *f, struct inode *in, const struct inode *dir
         in->class_id = class_given(f, dir);
     else if (claims_enabled(f) && S_ISDIR(in->mode))
         in->deleted_class = MAX(class_given(f, dir), (uint64_t)CLASS_DEFAULT);
+    class_name_lost(f, in, dir);
 }
 
 void class_describe(struct fsm *f, const struct inode *dir, struct dir_settings *out)

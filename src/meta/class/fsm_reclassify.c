@@ -7,11 +7,12 @@
  */
 #include "common/wire/class_notices.h"
 #include "meta/class/reclassify_int.h"
+#include "meta/versions/protected_tree.h"
 
 enum { NOTICES_PER_REPLY = 512 };
 
 enum change_kind {
-    CHANGE_MOVED,        /* @ino has another directory. @changed says whether it may have another class too. */
+    CHANGE_MOVED,        /* @ino has another directory, or none. @changed says whether it may have another class too. */
     CHANGE_LINK,         /* @ino has gained or lost a name in @dir. @changed says whether TAB_NAMES has that row now. */
     CHANGE_RELEASED,     /* @ino has lost a pre-image, or its base, which @dir then names. */
     CHANGE_RETAINED,     /* @ino, which only snapshots retain, has another class. With 0, any such file may have. */
@@ -200,6 +201,16 @@ void class_name_added(struct fsm *f, struct inode *in, const struct inode *from,
     }
 }
 
+/* A noncurrent version gets the class of its versioned directory. Everything else keeps its class, which its blocks may not have yet. */
+void class_name_lost(struct fsm *f, const struct inode *in, const struct inode *dir)
+{
+    if (claims_enabled(f) && passes_class_on(f, in)) {
+        const bool changed = in->version && class_of_dir(f, protected_root(f, dir)) != class_of_dir(f, dir);
+
+        record(f, (struct class_change){.kind = CHANGE_MOVED, .ino = in->ino, .changed = changed});
+    }
+}
+
 static bool is_in_same_place(const struct inode *a, const struct inode *b)
 {
     return (S_ISDIR(a->mode) ? a->parent == b->parent : a->home == b->home) && a->class_id == b->class_id &&
@@ -244,7 +255,7 @@ static void inherit_again(struct reclassify *r, const struct inode *in)
             scan_again(r, SCAN_CLAIMS);
             notice_add(r, 0);
         }
-    } else if (may_be_striped(r->f, in) && class_of_home(r->f, in) != CLASS_DEFAULT) {
+    } else if (may_be_striped(r->f, in) && (!in->home || class_of_home(r->f, in) != CLASS_DEFAULT)) {
         notice_add(r, in->ino);
     }
 }
@@ -257,7 +268,7 @@ static void follow_change(struct reclassify *r, const struct class_change *c)
     switch (c->kind) {
     case CHANGE_MOVED: /* While directories are being visited, it may have escaped from one of them. */
         in = c->changed || r->progress.directories ? fsm_inode_get(r->f, c->ino) : NULL;
-        if (in && in->home)
+        if (in)
             inherit_again(r, in);
         break;
     case CHANGE_LINK:
