@@ -547,6 +547,21 @@ START_TEST(a_move_starts_a_walk_only_if_snapshots_may_have_files_below_it)
 }
 END_TEST
 
+/* The pre-image names only the weaker of the two directories. */
+START_TEST(a_retained_file_with_hard_links_is_not_weakened)
+{
+    const uint64_t file = store(dirs[WEAK], "file", SIZE);
+
+    OK(w_link(&w, file, dirs[NARROW], "link"));
+    snapshot(false);
+    OK(w_unlink(&w, dirs[WEAK], "file", false));
+    purge(dirs[NARROW], "link", file);
+    (void)settle();
+    DUE(file, DEFAULT);
+    ck_assert_uint_eq(fsm_class_of_stripes(w.f, file), ids[WEAK]);
+}
+END_TEST
+
 /* The blocks of a file can arrive before its create. Its directory may have a safer class than the root, or the create may be lost. */
 START_TEST(a_file_has_no_class_before_its_create)
 {
@@ -836,7 +851,8 @@ int main(void)
                                   a_retained_directory_that_changes_its_class_starts_a_walk, a_file_has_no_class_before_its_create,
                                   a_class_that_ends_with_its_directory_starts_a_walk, restarts_change_no_row,
                                   the_end_of_a_directory_without_a_class_starts_a_walk, a_walk_hides_no_other_notice,
-                                  a_move_starts_a_walk_only_if_snapshots_may_have_files_below_it};
+                                  a_move_starts_a_walk_only_if_snapshots_may_have_files_below_it,
+                                  a_retained_file_with_hard_links_is_not_weakened};
     Suite *suite = suite_create("fsm-class-sharing");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

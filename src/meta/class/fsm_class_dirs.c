@@ -62,7 +62,7 @@ uint64_t class_of_home(struct fsm *f, const struct inode *in)
     return in->class_id ? class_resolve(f, in->class_id) : class_of_dir(f, NULL);
 }
 
-uint64_t demand_of_preimage(struct fsm *f, const struct inode *preimage)
+static uint64_t class_of_place(struct fsm *f, const struct inode *preimage)
 {
     struct inode old = *preimage;
 
@@ -78,6 +78,14 @@ uint64_t demand_of_preimage(struct fsm *f, const struct inode *preimage)
             break;
     }
     return DEMAND_UNKNOWN;
+}
+
+/* A pre-image does not name the directories of other hard links, so the file gives up nothing that one of them may have needed. */
+uint64_t demand_of_preimage(struct fsm *f, const struct inode *preimage)
+{
+    const uint64_t id = class_of_place(f, preimage);
+
+    return preimage->listed && id != CLASS_DEFAULT && claims_enabled(f) ? id | AND_DEFAULT : id;
 }
 
 uint64_t demand_of_retained(struct fsm *f, uint64_t ino)

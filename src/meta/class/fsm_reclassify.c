@@ -214,7 +214,7 @@ void class_name_lost(struct fsm *f, const struct inode *in, const struct inode *
 static bool is_in_same_place(const struct inode *a, const struct inode *b)
 {
     return (S_ISDIR(a->mode) ? a->parent == b->parent : a->home == b->home) && a->class_id == b->class_id &&
-           a->deleted_class == b->deleted_class;
+           a->deleted_class == b->deleted_class && a->listed == b->listed;
 }
 
 void class_preimage_uncovered(struct fsm *f, uint64_t ino, struct slice removed, struct slice older, struct work_budget *budget)
