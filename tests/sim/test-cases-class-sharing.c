@@ -309,6 +309,59 @@ START_TEST(a_walk_for_notices_spares_the_stripes_that_have_their_class)
 }
 END_TEST
 
+static struct trap *batches;
+
+/* Only after the reply to an earlier batch does a client send the blocks of a small file together with its create. */
+static void create_slowly(struct actor *a)
+{
+    static const uint8_t data[LEN] = {1};
+    struct tc_file *f;
+    uint64_t dir;
+
+    OK(a_make(a, weak, "delegated", S_IFDIR | 0755, true));
+    dir = a->ino;
+    OK(a_make(a, dir, "first", S_IFREG | 0644, true));
+    OK(a_sync(a));
+    batches = trap_set((struct trap){.type = MSG_STREAM});
+    OK(a_make(a, dir, "slow", S_IFREG | 0644, true));
+    scene.ino = a->ino;
+    OK(a_open(a, scene.ino, O_RDWR, &f));
+    OK(a_write(a, f, data, sizeof(data), 0, false));
+    OK(a_fsync(a, f));
+    a_release(a, f, a->cl->kills);
+    scene.written = true;
+}
+
+/* This is the condition on which `tercet class list --wait` ends. */
+static bool is_settled_since(uint64_t began)
+{
+    for (uint32_t node = 1; node <= scene.c->opt.n_store; node++) {
+        struct finder *d = node_at(node)->server->stripes->finder;
+
+        if (notices_lag_ns(d) >= sim_now(scene.c->s) - began || span_list_tally(d->list, SPAN_ALL_CLASSES).spans[SPAN_READY])
+            return false;
+    }
+    return true;
+}
+
+START_TEST(waiting_covers_the_data_of_a_late_create)
+{
+    uint64_t began;
+
+    scene.behind = true;
+    (void)start();
+    actor_new(&scene.c->clients[0], create_slowly, NULL);
+    run_ms(8000);
+    ck_assert(batches && batches->caught);
+    ck_assert(scene.ino && !scene.written);
+    trap_release(batches);
+    AWAIT(scene.written);
+    began = sim_now(scene.c->s);
+    AWAIT(is_settled_since(began));
+    ck_assert(has_parity(scene.ino, 1));
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {a_renamed_file_follows, nodes_that_were_down_follow_a_renamed_directory, a_copy_has_its_class,
@@ -316,7 +369,7 @@ int main(void)
                                   stripes_follow_the_safest_code_beside_the_default_class,
                                   a_round_spares_the_replicas_of_a_file_that_has_left_its_class,
                                   a_round_spares_the_safer_stripe_of_a_file_that_has_left_its_class,
-                                  a_walk_for_notices_spares_the_stripes_that_have_their_class};
+                                  a_walk_for_notices_spares_the_stripes_that_have_their_class, waiting_covers_the_data_of_a_late_create};
 
     return cases_run("class-sharing", tests, ARRAY_SIZE(tests));
 }

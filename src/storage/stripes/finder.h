@@ -25,6 +25,8 @@ struct finder_notices {
     uint64_t rest_until;        /* A gap causes no walk before this time. */
     uint64_t heard_at;          /* the last reply to a heartbeat */
     uint64_t goal, goal_at;     /* All changes before that time have notices up to this one. The time is 0 without a goal. */
+    uint64_t pending_until;     /* By this time, the node asks again about each file whose create was pending, which gets no notice. */
+    uint64_t goal_pending;      /* the same for the goal */
     uint64_t sorted_at;         /* All changes before this time have been sorted. */
     struct finder_backoff retry;
     bool fetching;

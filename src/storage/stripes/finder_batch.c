@@ -123,8 +123,12 @@ static void sort(struct visit *v, uint64_t now)
 
     e->due = urgent ? now : MAX(ready, now);
     if (v->provisional && !urgent && !(e->blocks && v->d->urgent)) {
+        const uint64_t limit = finder_delay_ns(v->d, e->class_id && v->state != INO_UNKNOWN ? QUIET_S : UNDECIDED_POLL_S);
+
         e->queue = e->blocks ? SPAN_IDLING : SPAN_LATER;
-        e->due = now + MIN(UPLOAD_POLL_NS + now - MIN(now, e->since), finder_delay_ns(v->d, e->class_id ? QUIET_S : UNDECIDED_POLL_S));
+        e->due = now + MIN(UPLOAD_POLL_NS + now - MIN(now, e->since), limit);
+        if (v->state == INO_UNKNOWN)
+            v->d->notices.pending_until = MAX(v->d->notices.pending_until, env_now(v->d->s->env) + (e->due - now));
     } else if (e->blocks && (ready <= now || v->d->urgent || !after_of(v))) {
         e->queue = failing ? SPAN_STALLED : SPAN_READY;
     } else if (e->blocks && (failing || !urgent)) { /* Only from this queue can a shortage of space bring it forward. */

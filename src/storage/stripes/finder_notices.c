@@ -4,6 +4,7 @@
 #include "storage/stripes/finder.h"
 
 #define CALL_NS NS_PER_S
+#define JITTER_NS NS_PER_S /* The offset to the leader's time changes a little with each heartbeat. */
 
 /* The leader's reply is no older than its request, which was sent after the previous reply had arrived. */
 void notices_on_beat(struct finder *d, const struct store_beat_res *res)
@@ -14,6 +15,7 @@ void notices_on_beat(struct finder *d, const struct store_beat_res *res)
     if (!n->goal_at && !res->reclassifying) {
         n->goal = n->last;
         n->goal_at = n->heard_at;
+        n->goal_pending = n->pending_until;
     }
     n->goal = MIN(n->goal, n->last); /* The metadata may have been restored. */
     n->heard_at = env_now(d->s->env);
@@ -43,11 +45,16 @@ int notices_fetch(struct fiber *f, struct finder *d)
     return notices_record(d);
 }
 
+static bool has_asked_again(const struct finder *d)
+{
+    return !d->notices.goal_pending || span_list_next(d->list, SPAN_LATER) > d->s->time_off + d->notices.goal_pending + JITTER_NS;
+}
+
 uint64_t notices_lag_ns(struct finder *d)
 {
     struct finder_notices *n = &d->notices;
 
-    if (n->goal_at && n->done >= n->goal && n->done <= n->last && n->gaps == n->gaps_walked && d->counted &&
+    if (n->goal_at && n->done >= n->goal && n->done <= n->last && n->gaps == n->gaps_walked && d->counted && has_asked_again(d) &&
         !span_list_tally(d->list, SPAN_ALL_CLASSES).spans[SPAN_NEW]) {
         n->sorted_at = n->goal_at;
         n->goal_at = 0;
