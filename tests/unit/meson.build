@@ -175,6 +175,10 @@ test('test-fsm-retention',
   executable('test-fsm-retention', 'test-fsm-retention.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
+test('test-fsm-class-notices',
+  executable('test-fsm-class-notices', 'test-fsm-class-notices.c', '../sim/class_follower.c', link_with: [fsm_world_lib],
+    include_directories: tests_inc, dependencies: [check_dep, meta_fsm_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-fsm-class-sharing',
   executable('test-fsm-class-sharing', 'test-fsm-class-sharing.c', link_with: [fsm_world_lib], include_directories: tests_inc,
     dependencies: [check_dep, meta_fsm_dep]),
