@@ -28,7 +28,7 @@ oracle_lib = static_library('oracle', 'oracle.c', 'oracle_probe.c', 'oracle_rete
 
 sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_digests.c', 'check_fence.c', 'check_issued.c', 'check_raft.c', 'coverage.c',
   'check_losses.c', 'check_sessions.c', 'restore_work.c', 'stripe_archive.c', 'stripe_work.c', 'workload_outages.c', 'workload_quota.c',
-  'census.c', 'protection.c', 'protection_status.c', 'replica_work.c',
+  'census.c', 'class_follower.c', 'class_moves.c', 'protection.c', 'protection_status.c', 'replica_work.c',
   link_with: [oracle_lib, cluster_lib], include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
 

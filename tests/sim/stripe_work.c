@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements stripe_work.h, except for the archive. */
+/* Implements stripe_work.h, except for the archive and the moves between classes. */
 #include "sim/stripe_work.h"
 
 #include "meta/class/class.h"
@@ -60,8 +60,10 @@ bool stripe_work_start(struct cluster *c, struct nemesis *n)
     if (sim_below(&n->classes_rng, 3) == 0 && !(c->opt.faults & (FAULT_FULL | FAULT_TIGHT)) && !c->opt.hardware[0].size)
         shrink_disks(c);
     classes_prepare(n);
-    if (c->opt.n_client && !c->opt.restores) /* That workload has files that stay idle. */
+    if (c->opt.n_client && !c->opt.restores) { /* That workload has files that stay idle. */
         stripe_archive_start(n);
+        class_moves_start(c);
+    }
     cluster_run_until(c, sim_now(c->s) + 100 * NS_PER_MS);
     tick(n);
     return !c->failed;

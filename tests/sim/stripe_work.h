@@ -14,3 +14,6 @@ void stripe_work_await_spare(struct store *s);
 /* stripe_archive.c. Each of these starts an actor. */
 void stripe_archive_start(struct nemesis *n);
 void stripe_archive_verify(struct cluster *c);
+
+/* class_moves.c */
+void class_moves_start(struct cluster *c);
