@@ -18,6 +18,12 @@ static struct followed_file *find(const struct class_follower *node, uint64_t in
     return NULL;
 }
 
+/* A write lease alone gives a file no blocks. */
+static bool has_own_blocks(const struct fsm *f, const struct inode *in)
+{
+    return !in->state.file && may_be_striped(f, in) && in->bound > unstriped_max(f);
+}
+
 static void add_new_files(struct class_follower *node, struct fsm *f)
 {
     struct row_bounds bounds;
@@ -27,7 +33,7 @@ static void add_new_files(struct class_follower *node, struct fsm *f)
     for (; kv_iter_valid(it); kv_iter_next(it)) {
         const uint64_t ino = key_get_u64(kv_iter_key(it), 1);
 
-        if (inode_decode(kv_iter_value(it), ino, &in) && !in.state.file && may_be_striped(f, &in) && !find(node, ino)) {
+        if (inode_decode(kv_iter_value(it), ino, &in) && has_own_blocks(f, &in) && !find(node, ino)) {
             node->files = tc_realloc(node->files, (node->n_files + 1) * sizeof(*node->files));
             node->files[node->n_files++] = (struct followed_file){.ino = ino, .asks = true};
         }
@@ -64,7 +70,7 @@ static bool has_blocks(struct fsm *f, uint64_t ino)
     const struct inode *in = inode_peek(f, ino, &room);
     uint32_t made;
 
-    return (in && may_be_striped(f, in)) || fsm_kept(f, ino, generations, &made) > 0;
+    return (in && has_own_blocks(f, in)) || fsm_kept(f, ino, generations, &made) > 0;
 }
 
 /* Stripes never return to the default class, and go to the safest other one instead (PROTOCOL 23.5). */
