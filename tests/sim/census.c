@@ -216,6 +216,20 @@ static bool has_write_quorum(const struct census *k, const struct census_version
            (!g->n_next || count_among(k, nodes, g->next, g->n_next) >= g->next_quorums.w);
 }
 
+static void settle(const struct census *k, struct census_version *v, unsigned node)
+{
+    const struct map_pg *g = &storage_server_map(k->c->stores[node].server)->pgs[v->chunk->pg];
+
+    v->settled = true;
+    v->settled_at = sim_now(k->c->s);
+    for (uint32_t nodes = v->bytes | v->stubs; nodes; nodes &= nodes - 1) {
+        const uint32_t bit = nodes & -nodes;
+
+        if (!count_among(k, bit, g->voters, g->n) && !count_among(k, bit, g->next, g->n_next))
+            v->strays |= bit;
+    }
+}
+
 static void update_version(struct census *k, struct census_version *v, unsigned node, bool fault)
 {
     const uint32_t bit = 1U << node;
@@ -231,7 +245,8 @@ static void update_version(struct census *k, struct census_version *v, unsigned 
     v->chunk->nodes |= has_any ? bit : 0;
     if (has_any && !had_any) {
         v->struck &= ~bit;
-        v->settled = v->settled || has_write_quorum(k, v, node);
+        if (!v->settled && has_write_quorum(k, v, node))
+            settle(k, v, node);
     } else if (lost && fault && !has_any) {
         v->struck |= bit;
         v->chunk->struck_at[node] = sim_now(k->c->s);

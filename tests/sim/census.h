@@ -18,6 +18,8 @@ struct census_version {
     uint32_t hidden_from;    /* the first generation in which it was overwritten or truncated, or UINT32_MAX */
     uint32_t pins;           /* The census does not free it while this is not 0. */
     bool settled;            /* A write quorum has had it, so it may have been acknowledged. */
+    uint32_t strays;         /* the nodes that had it then, but had already left its group */
+    uint64_t settled_at;
     bool dead;               /* Nobody could read it at some time. */
     uint32_t spoiled;        /* the nodes on which a fault may have hit its file, while the bytes were also elsewhere */
     bool found_bytes, found_stub, found_journal, found_stored; /* by the scan in progress; the last means in their final place */

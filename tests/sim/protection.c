@@ -200,6 +200,12 @@ static uint64_t verified_since(const struct protection *p, uint32_t pg, unsigned
     return g->leaving_at[node] ? g->leaving_at[node] : ago(p, p->c->stripes->grace_ns);
 }
 
+/* The members rightly told a former replica that its write had failed, and the writer's next attempt has reached them since. */
+static bool was_disproved(const struct protection *p, const struct census_version *v, unsigned node)
+{
+    return (v->strays >> node & 1) && v->settled_at > ago(p, p->c->stripes->grace_ns);
+}
+
 /* A stub counts as a replica, because it is the only address of its bytes. */
 static void on_replica_discard(void *arg, struct census_version *v, unsigned node, bool had_bytes)
 {
@@ -209,7 +215,7 @@ static void on_replica_discard(void *arg, struct census_version *v, unsigned nod
     struct holdings before, after;
     struct promise promise;
 
-    if (!sealed) {
+    if (!sealed && !was_disproved(p, v, node)) {
         after = (struct holdings){.copies = protection_replicas(v, verified_since(p, v->chunk->pg, node))};
         before = (struct holdings){.copies = after.copies | 1U << node};
         promise = promise_of_replicas(p, v->chunk->pg, node);
