@@ -530,7 +530,7 @@ START_TEST(a_move_starts_a_walk_only_if_snapshots_may_have_files_below_it)
     OK(w_rename(&w, dirs[WEAK], "sub", INO_ROOT, "sub", 0));
     last_command = fsm_classes(w.f)->last_command;
     assign(WIDE, make(INO_ROOT, "volume", S_IFDIR));
-    (void)make(dirs[WEAK], "new", S_IFDIR);
+    (void)store(make(make(dirs[WEAK], "new", S_IFDIR), "sub", S_IFDIR), "file", SIZE);
     OK(w_rename(&w, dirs[WEAK], "new", dirs[WIDE], "new", 0));
     ck_assert(!walk_is_noticed() && fsm_classes(w.f)->last_command == last_command);
     OK(w_rename(&w, INO_ROOT, "sub", dirs[WIDE], "sub", 0));
@@ -544,6 +544,44 @@ START_TEST(a_move_starts_a_walk_only_if_snapshots_may_have_files_below_it)
     snapshot(true);
     (void)settle();
     ck_assert_uint_eq(class_rows(), 0);
+}
+END_TEST
+
+START_TEST(moves_do_not_restart_the_scan_of_retained_clones)
+{
+    const uint64_t source = store(dirs[WEAK], "source", SIZE), sub = make(dirs[WEAK], "sub", S_IFDIR), other = make(sub, "other", S_IFDIR);
+    const uint64_t file = store(other, "file", SIZE);
+    uint64_t clones[MANY / 10];
+    struct class_notices_res res;
+    bool found = false;
+    unsigned entries;
+    char name[16];
+
+    for (unsigned i = 0; i < ARRAY_SIZE(clones); i++) {
+        (void)snprintf(name, sizeof(name), "%u", i);
+        clones[i] = copy(source, sub, name);
+    }
+    snapshot(false);
+    for (unsigned i = 0; i < ARRAY_SIZE(clones); i++) {
+        (void)snprintf(name, sizeof(name), "%u", i);
+        purge(sub, name, clones[i]);
+    }
+    (void)settle();
+    OK(w_rename(&w, dirs[WEAK], "sub", dirs[WIDE], "sub", 0));
+    entries = settle();
+    ck_assert_uint_gt(entries, 2);
+    OK(w_rename(&w, dirs[WIDE], "sub", dirs[NARROW], "sub", 0));
+    step();
+    notices_read = fsm_reclassify_state(w.f).notices;
+    OK(w_rename(&w, sub, "other", dirs[WEAK], "other", 0));
+    for (unsigned i = 0; i < entries; i++) { /* The tasks must run meanwhile. */
+        OK(w_rename(&w, dirs[i % 2], "other", dirs[1 - (i % 2)], "other", 0));
+        step();
+    }
+    OK(fsm_class_notices(w.f, notices_read, &w.a, &res));
+    for (uint32_t i = 0; i < res.inos.n; i++)
+        found = found || res.inos.items[i] == file;
+    ck_assert(found);
 }
 END_TEST
 
@@ -585,6 +623,7 @@ START_TEST(a_walk_hides_no_other_notice)
     OK(w_rename(&w, dirs[WEAK], "before", dirs[WIDE], "before", 0));
     OK(w_unlink(&w, dirs[NARROW], "sub", true));
     OK(w_reap(&w, sub));
+    (void)settle();
     OK(w_rename(&w, dirs[WEAK], "after", dirs[WIDE], "after", 0));
     OK(fsm_class_notices(w.f, 0, &w.a, &res));
     ck_assert(res.walk && res.last == 3 && res.inos.n == 2 && res.inos.items[0] == before && res.inos.items[1] == after);
@@ -852,7 +891,7 @@ int main(void)
                                   a_class_that_ends_with_its_directory_starts_a_walk, restarts_change_no_row,
                                   the_end_of_a_directory_without_a_class_starts_a_walk, a_walk_hides_no_other_notice,
                                   a_move_starts_a_walk_only_if_snapshots_may_have_files_below_it,
-                                  a_retained_file_with_hard_links_is_not_weakened};
+                                  a_retained_file_with_hard_links_is_not_weakened, moves_do_not_restart_the_scan_of_retained_clones};
     Suite *suite = suite_create("fsm-class-sharing");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

@@ -77,7 +77,7 @@ struct reclassify_progress reclassify_progress(struct fsm *f)
 
 bool claims_outdated(const struct reclassify_progress *p)
 {
-    return p->scan < SCAN_NONE || p->directories;
+    return p->scan < SCAN_NONE || p->directories || p->retained_changed;
 }
 
 static struct reclassify begin(struct fsm *f)
@@ -117,16 +117,24 @@ static void scan_begin(struct reclassify *r, uint64_t scan)
 }
 
 /* An earlier scan is followed by this one anyway. */
-static void scan_again(struct reclassify *r, enum reclassify_scan scan)
+static void scan_claims_again(struct reclassify *r)
 {
-    if (r->progress.scan >= scan)
-        scan_begin(r, scan);
+    if (r->progress.scan >= SCAN_CLAIMS)
+        scan_begin(r, SCAN_CLAIMS);
 }
 
-/* No directory lists the files that only snapshots retain, so the nodes must walk. The clones among them have an index. */
-static void retained_changed(struct reclassify *r)
+/*
+ * No directory lists the files that only snapshots retain, so the nodes must walk. The clones among them have an index. This follows all
+ * other work, so that one scan and one walk serve any number of directories, and no scan is restarted.
+ */
+static void follow_retained(struct reclassify *r)
 {
-    scan_again(r, SCAN_RETAINED);
+    struct reclassify_progress *p = &r->progress;
+
+    if (!p->retained_changed || p->scan < SCAN_NONE || p->first_task < p->next_task)
+        return;
+    p->retained_changed = false;
+    scan_begin(r, SCAN_RETAINED);
     notice_add(r, 0);
 }
 
@@ -167,38 +175,29 @@ void class_link_changed(struct fsm *f, const struct inode *in, const struct inod
 
 static bool passes_class_on(const struct fsm *f, const struct inode *in)
 {
-    return S_ISDIR(in->mode) ? (in->size || in->version_rows) && !in->class_id : may_be_striped(f, in);
+    return S_ISDIR(in->mode) ? !in->class_id && class_covers_files(f, in) : may_be_striped(f, in);
 }
 
-/* Even a new directory may have older ones below it, so any snapshot counts unless it is empty. */
-static bool may_pass_class_to_snapshots(struct fsm *f, const struct inode *dir)
+static bool may_change_class(struct fsm *f, const struct inode *from, const struct inode *to, uint64_t deleted_class)
 {
-    const struct inode *oldest = dir->size ? fsm_inode_get(f, INO_ROOT) : dir;
-
-    return !dir->class_id && oldest && snapshots_may_see(f, oldest);
+    if (!from)
+        return !deleted_class || class_resolve(f, deleted_class) != class_of_dir(f, to);
+    return from != to && (class_of_dir(f, from) != class_of_dir(f, to) || holds_uploads(f, from));
 }
 
 void class_name_added(struct fsm *f, struct inode *in, const struct inode *from, const struct inode *to)
 {
+    const bool is_new_directory = S_ISDIR(in->mode) && !from && !in->size && in->made_by == f->index;
     const uint64_t deleted_class = in->deleted_class;
 
     in->deleted_class = 0;
     if (!claims_enabled(f))
         return;
-    if (S_ISDIR(in->mode) && (from ? from != to : in->made_by != f->index) && may_pass_class_to_snapshots(f, in)) {
-        const uint64_t before = from ? class_of_dir(f, from) : deleted_class ? class_resolve(f, deleted_class) : 0;
-
-        if (before != class_of_dir(f, to))
-            record(f, (struct class_change){.kind = CHANGE_RETAINED});
-    }
     class_link_changed(f, in, to, false);
     if (from)
         class_link_changed(f, in, from, false);
-    if (passes_class_on(f, in) && (from || !in->listed)) {
-        const bool changed = !from || (from != to && (class_of_dir(f, from) != class_of_dir(f, to) || holds_uploads(f, from)));
-
-        record(f, (struct class_change){.kind = CHANGE_MOVED, .ino = in->ino, .changed = changed});
-    }
+    if (!is_new_directory && passes_class_on(f, in) && (from || !in->listed))
+        record(f, (struct class_change){.kind = CHANGE_MOVED, .ino = in->ino, .changed = may_change_class(f, from, to, deleted_class)});
 }
 
 /* A noncurrent version gets the class of its versioned directory. Everything else keeps its class, which its blocks may not have yet. */
@@ -251,8 +250,10 @@ static void inherit_again(struct reclassify *r, const struct inode *in)
     if (S_ISDIR(in->mode) && !in->class_id) {
         if (in->size)
             task_add(r, in->ino, true);
+        if (snapshots_may_see(r->f, in))
+            r->progress.retained_changed = true;
         if (in->version_rows) { /* Noncurrent versions have no directory entries. */
-            scan_again(r, SCAN_CLAIMS);
+            scan_claims_again(r);
             notice_add(r, 0);
         }
     } else if (may_be_striped(r->f, in) && (!in->home || class_of_home(r->f, in) != CLASS_DEFAULT)) {
@@ -286,10 +287,10 @@ static void follow_change(struct reclassify *r, const struct class_change *c)
         if (c->ino)
             notice_add(r, c->ino);
         else
-            retained_changed(r);
+            r->progress.retained_changed = true;
         break;
     case CHANGE_CLASS_IS_SET:
-        scan_again(r, SCAN_CLAIMS);
+        scan_claims_again(r);
         break;
     }
 }
@@ -307,7 +308,7 @@ static void follow_removal(struct reclassify *r, const struct inode *in)
 
     if (S_ISDIR(in->mode)) { /* Files that only snapshots retain below it had its class, and no directory lists them. */
         if (retained && retained != DEMAND_UNKNOWN && retained != class_of_dir(r->f, in))
-            retained_changed(r);
+            r->progress.retained_changed = true;
     } else if (has_claiming_clones(r->f, in->ino) || (retained && retained != class_of_home(r->f, in))) {
         notice_add(r, in->ino);
     }
@@ -341,6 +342,7 @@ void reclassify_finish(struct fsm *f)
         if (is_relevant(f, in))
             follow_inode(&r, in);
     }
+    follow_retained(&r);
     end(&r);
     free(changes);
 }
@@ -467,6 +469,7 @@ int op_reclassify(struct fsm *f, const struct empty_msg *cmd TC_UNUSED)
         run_scan(&r);
     while (r.progress.first_task < r.progress.next_task && may_continue(&r))
         run_task(&r);
+    follow_retained(&r);
     end(&r);
     return 0;
 }

@@ -32,6 +32,7 @@ struct reclassify_progress {
     uint64_t first_task, next_task; /* the queue */
     uint64_t directories;           /* among the tasks */
     uint64_t notices;               /* that were ever issued */
+    uint64_t retained_changed;      /* 1: files that only snapshots retain may have another class, and have no notice yet */
 };
 
 /* The work of one log entry, which can read its own rows. */
