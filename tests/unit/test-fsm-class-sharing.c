@@ -585,6 +585,46 @@ START_TEST(moves_do_not_restart_the_scan_of_retained_clones)
 }
 END_TEST
 
+START_TEST(deep_deleted_trees_stay_within_the_budget)
+{
+    enum { DEPTH = 30, FILES = 200 };
+    const uint64_t source = store(dirs[WEAK], "source", SIZE);
+    uint64_t path[DEPTH + 1] = {dirs[WEAK]}, clones[FILES];
+    struct fsm_snapshot ended;
+    char name[16];
+
+    for (unsigned i = 0; i < DEPTH; i++)
+        path[i + 1] = make(path[i], "sub", S_IFDIR);
+    for (unsigned i = 0; i < FILES; i++) {
+        (void)snprintf(name, sizeof(name), "%u", i);
+        clones[i] = copy(source, path[DEPTH - 1], name);
+    }
+    OK(REQUEST(MSG_SNAPSHOT, snapshot_req, .ino = INO_ROOT, .name = wire_str_of("older")));
+    for (unsigned i = 0; i < FILES; i++) {
+        (void)snprintf(name, sizeof(name), "%u", i);
+        OK(w_rename(&w, path[DEPTH - 1], name, path[DEPTH], name, 0));
+    }
+    snapshot(false);
+    for (unsigned i = 0; i < FILES; i++) {
+        (void)snprintf(name, sizeof(name), "%u", i);
+        purge(path[DEPTH], name, clones[i]);
+    }
+    for (unsigned i = DEPTH; i > 0; i--) {
+        OK(w_unlink(&w, path[i - 1], "sub", true));
+        OK(w_reap(&w, path[i]));
+    }
+    (void)settle();
+    OK(REQUEST(MSG_SNAPSHOT, snapshot_req, .ino = INO_ROOT, .name = wire_str_of("s"), .remove = true));
+    while (fsm_snapshot_ended(w.f, &ended)) {
+        const uint64_t before = work_done();
+
+        OK(APPLY(CMD_SNAPSHOT_SWEEP, cmd_snapshot_sweep, .k = ended.k));
+        ck_assert_uint_lt(work_done() - before, UINT64_C(2) * WORK_BUDGET);
+    }
+    ck_assert_uint_gt(settle(), 1);
+}
+END_TEST
+
 /* The pre-image names only the weaker of the two directories. */
 START_TEST(a_retained_file_with_hard_links_is_not_weakened)
 {
@@ -891,7 +931,8 @@ int main(void)
                                   a_class_that_ends_with_its_directory_starts_a_walk, restarts_change_no_row,
                                   the_end_of_a_directory_without_a_class_starts_a_walk, a_walk_hides_no_other_notice,
                                   a_move_starts_a_walk_only_if_snapshots_may_have_files_below_it,
-                                  a_retained_file_with_hard_links_is_not_weakened, moves_do_not_restart_the_scan_of_retained_clones};
+                                  a_retained_file_with_hard_links_is_not_weakened, moves_do_not_restart_the_scan_of_retained_clones,
+                                  deep_deleted_trees_stay_within_the_budget};
     Suite *suite = suite_create("fsm-class-sharing");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

@@ -243,7 +243,7 @@ void claim_clone(struct reclassify *r, uint64_t ino, const struct inode *clone)
     if (clone && clone->state.file) {
         c = clone->state.kept_rows ? old : c;
     } else if (!clone && old.demand) {
-        const uint64_t retained = demand_of_retained(r->f, ino);
+        const uint64_t retained = demand_of_retained(r->f, ino, &r->budget);
 
         work_spend(&r->budget, WORK_ITERATORS, 8);
         c = retained ? old : c;
@@ -279,7 +279,7 @@ uint64_t fsm_class_of(struct fsm *f, uint64_t ino)
     if (!f->classes)
         return CLASS_DEFAULT;
     in = ino_is_view(ino) ? NULL : inode_peek(f, ino, &room);
-    id = in ? class_of_names(f, in) : demand_class(demand_of_retained(f, ino));
+    id = in ? class_of_names(f, in) : demand_class(demand_of_retained(f, ino, NULL));
     return id ? id : class_of_dir(f, NULL);
 }
 
@@ -299,7 +299,7 @@ uint64_t fsm_class_due(struct fsm *f, uint64_t ino)
         if (claims_outdated(&p) && (clones || (in && in->listed) || (p.scan == SCAN_INODES && has_states(f, ino))))
             return CLASS_PROVISIONAL;
     }
-    id = class_safer(f->classes, clones, in ? class_of_names(f, in) : demand_class(demand_of_retained(f, ino)));
+    id = class_safer(f->classes, clones, in ? class_of_names(f, in) : demand_class(demand_of_retained(f, ino, NULL)));
     if (!id && !fsm_ino_state(f, ino)) /* The data of a small file can precede its create, which may also be lost. */
         return CLASS_DEFAULT | CLASS_PROVISIONAL;
     if (!id) /* If nothing says who uses the blocks, they stay as they are. */
@@ -316,7 +316,7 @@ uint64_t fsm_class_of_stripes(struct fsm *f, uint64_t ino)
     if (!claims_enabled(f) || ino_is_view(ino))
         return 0;
     in = inode_peek(f, ino, &room);
-    own = !in ? demand_of_retained(f, ino) : has_class(f, in) ? class_of_home(f, in) : 0;
+    own = !in ? demand_of_retained(f, ino, NULL) : has_class(f, in) ? class_of_home(f, in) : 0;
     others = demand_join(f, tally_demand(f, ROW_CLONES, ino), tally_demand(f, ROW_LINKS, ino));
     return demand_code(demand_join(f, own, others));
 }

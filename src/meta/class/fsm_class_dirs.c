@@ -62,7 +62,7 @@ uint64_t class_of_home(struct fsm *f, const struct inode *in)
     return in->class_id ? class_resolve(f, in->class_id) : class_of_dir(f, NULL);
 }
 
-static uint64_t class_of_place(struct fsm *f, const struct inode *preimage)
+static uint64_t class_of_place(struct fsm *f, const struct inode *preimage, struct work_budget *budget)
 {
     struct inode old = *preimage;
 
@@ -74,6 +74,8 @@ static uint64_t class_of_place(struct fsm *f, const struct inode *preimage)
             return class_resolve(f, class_recorded(&old));
         if (dir || !above)
             return class_of_dir(f, dir);
+        if (budget)
+            work_spend(budget, WORK_ITERATORS, 2);
         if (!preimage_last_inode(f, above, &old))
             break;
     }
@@ -81,18 +83,18 @@ static uint64_t class_of_place(struct fsm *f, const struct inode *preimage)
 }
 
 /* A pre-image does not name the directories of other hard links, so the file gives up nothing that one of them may have needed. */
-uint64_t demand_of_preimage(struct fsm *f, const struct inode *preimage)
+uint64_t demand_of_preimage(struct fsm *f, const struct inode *preimage, struct work_budget *budget)
 {
-    const uint64_t id = class_of_place(f, preimage);
+    const uint64_t id = class_of_place(f, preimage, budget);
 
     return preimage->listed && id != CLASS_DEFAULT && claims_enabled(f) ? id | AND_DEFAULT : id;
 }
 
-uint64_t demand_of_retained(struct fsm *f, uint64_t ino)
+uint64_t demand_of_retained(struct fsm *f, uint64_t ino, struct work_budget *budget)
 {
     struct inode old;
 
-    return f->past && !ino_is_view(ino) && preimage_last_inode(f, ino, &old) ? demand_of_preimage(f, &old) : 0;
+    return f->past && !ino_is_view(ino) && preimage_last_inode(f, ino, &old) ? demand_of_preimage(f, &old, budget) : 0;
 }
 
 static bool is_among(uint32_t disks, unsigned kinds)

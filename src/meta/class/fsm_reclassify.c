@@ -223,7 +223,7 @@ void class_preimage_uncovered(struct fsm *f, uint64_t ino, struct slice removed,
     if (!claims_enabled(f) || !inode_decode(removed, ino, &was) || !inode_decode(older, ino, &now) || is_in_same_place(&was, &now))
         return;
     work_spend(budget, WORK_ITERATORS, 8);
-    if (!fsm_inode_get(f, ino) && demand_of_preimage(f, &was) != demand_of_preimage(f, &now))
+    if (!fsm_inode_get(f, ino) && demand_of_preimage(f, &was, budget) != demand_of_preimage(f, &now, budget))
         record(f, (struct class_change){.kind = CHANGE_RETAINED, .ino = S_ISDIR(now.mode) ? 0 : ino});
 }
 
@@ -304,7 +304,7 @@ static bool is_relevant(const struct fsm *f, const struct inode *in)
 
 static void follow_removal(struct reclassify *r, const struct inode *in)
 {
-    const uint64_t retained = demand_of_retained(r->f, in->ino);
+    const uint64_t retained = demand_of_retained(r->f, in->ino, NULL);
 
     if (S_ISDIR(in->mode)) { /* Files that only snapshots retain below it had its class, and no directory lists them. */
         if (retained && retained != DEMAND_UNKNOWN && retained != class_of_dir(r->f, in))

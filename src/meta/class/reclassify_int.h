@@ -63,10 +63,10 @@ static inline bool may_be_striped(const struct fsm *f, const struct inode *in)
 /* These return a class that exists, or CLASS_DEFAULT. The first accepts NULL for the root, and the second ignores hard links. */
 uint64_t class_of_dir(struct fsm *f, const struct inode *dir);
 uint64_t class_of_home(struct fsm *f, const struct inode *in);
-/* The demand of an inode that no longer exists, or 0 if no snapshot retains it. */
-uint64_t demand_of_retained(struct fsm *f, uint64_t ino);
+/* The demand of an inode that no longer exists, or 0 if no snapshot retains it. The search is charged to @budget, if any. */
+uint64_t demand_of_retained(struct fsm *f, uint64_t ino, struct work_budget *budget);
 /* The demand that it has while @preimage is its newest pre-image. */
-uint64_t demand_of_preimage(struct fsm *f, const struct inode *preimage);
+uint64_t demand_of_preimage(struct fsm *f, const struct inode *preimage, struct work_budget *budget);
 /* Whether the files in @dir, which may be NULL, are uploads. */
 bool holds_uploads(struct fsm *f, const struct inode *dir);
 /* The same, but it also covers the trees that the gateway is copying, and costs more. */
