@@ -362,6 +362,59 @@ START_TEST(waiting_covers_the_data_of_a_late_create)
 }
 END_TEST
 
+static void do_unlink(struct actor *a)
+{
+    const struct operands *o = a->arg;
+
+    OK(a_lookup(a, o->from.dir, o->from.name));
+    tc_forget(a->cl->tc, a->ino, UINT64_MAX);
+    OK(a_unlink(a, o->from.dir, o->from.name, false));
+    OK(a_sync(a));
+}
+
+/* Returns a file that a snapshot has in the strong class, and that is now in the weak one. */
+static uint64_t weaken_after_snapshot(void)
+{
+    const uint64_t ino = start();
+
+    change(do_rename, INO_ROOT, "f", strong, "f");
+    snapshot_take("older");
+    change(do_rename, strong, "f", weak, "f");
+    AWAIT(has_parity(ino, 1) && is_sealed(ino));
+    await_quiet();
+    return ino;
+}
+
+static void wait_and_expect_strong(uint64_t ino)
+{
+    const uint64_t began = sim_now(scene.c->s);
+
+    AWAIT(is_settled_since(began));
+    ck_assert(has_parity(ino, 2));
+}
+
+START_TEST(waiting_covers_the_end_of_a_deleted_file)
+{
+    const uint64_t ino = weaken_after_snapshot();
+
+    change(do_unlink, weak, "f", 0, NULL);
+    wait_and_expect_strong(ino);
+}
+END_TEST
+
+START_TEST(an_older_snapshot_decides_after_a_deletion)
+{
+    const uint64_t ino = weaken_after_snapshot();
+
+    snapshot_take("newer");
+    change(do_unlink, weak, "f", 0, NULL);
+    run_ms(10000);
+    ck_assert(has_parity(ino, 1));
+    snapshot_delete("newer");
+    wait_and_expect_strong(ino);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {a_renamed_file_follows, nodes_that_were_down_follow_a_renamed_directory, a_copy_has_its_class,
@@ -369,7 +422,8 @@ int main(void)
                                   stripes_follow_the_safest_code_beside_the_default_class,
                                   a_round_spares_the_replicas_of_a_file_that_has_left_its_class,
                                   a_round_spares_the_safer_stripe_of_a_file_that_has_left_its_class,
-                                  a_walk_for_notices_spares_the_stripes_that_have_their_class, waiting_covers_the_data_of_a_late_create};
+                                  a_walk_for_notices_spares_the_stripes_that_have_their_class, waiting_covers_the_data_of_a_late_create,
+                                  waiting_covers_the_end_of_a_deleted_file, an_older_snapshot_decides_after_a_deletion};
 
     return cases_run("class-sharing", tests, ARRAY_SIZE(tests));
 }

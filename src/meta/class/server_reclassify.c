@@ -16,12 +16,26 @@ void reclassify_tick(struct meta_server *s)
         (void)proposal_submit(s, &s->lead->reclassify, CMD_RECLASSIFY, &empty_msg_schema, &(struct empty_msg){0}, reclassify_applied);
 }
 
+/* The end of an inode or of a pre-image can give another class to data in snapshots, and both follow their deletion in the background. */
+static uint64_t deleting_ns(struct meta_server *s)
+{
+    const uint64_t now = env_now(s->env);
+    struct fsm_snapshot snapshot;
+
+    if (!fsm_snapshot_ended(s->fsm, &snapshot))
+        s->lead->swept_at = now;
+    if (!layout_count(fsm_classes(s->fsm)) || !fsm_snapshot_next(s->fsm, 0, &snapshot))
+        return 0;
+    return now - MIN(s->lead->swept_at, reap_done_until(s));
+}
+
 void reclassify_beat(struct meta_server *s, struct store_beat_res *res)
 {
     const struct reclassify_state state = fsm_reclassify_state(s->fsm);
 
     res->class_notices = state.notices;
     res->reclassifying = state.undecided;
+    res->deleting_ms = (deleting_ns(s) + NS_PER_MS - 1) / NS_PER_MS;
 }
 
 void class_notices_request(struct meta_server *s, const struct request *q)

@@ -188,6 +188,7 @@ struct lead {
     uint32_t sweeps; /* that have ended */
     uint64_t unclean_seen, unclean_count;
     struct proposal pg_update, gc_trim, first_table, layouts, reclassify;
+    uint64_t swept_at; /* server_reclassify.c: the last time at which no deleted snapshot was left, or 0 */
     uint64_t table_wait_since;
     /* server_placement.c */
     struct table_plan *plans; /* server_table_plans.c */
@@ -777,6 +778,8 @@ void sessions_silent_tick(struct meta_server *s, uint64_t now); /* what silent s
 /* ---- server_reap.c ---- */
 void reap_held(struct meta_server *s, uint64_t ino); /* ends the hold of silent sessions on a deleted file */
 bool reap_waits(struct meta_server *s); /* there are orphans, and this leader may not reap yet */
+/* Returns the env_now() time before which every deleted inode has been reaped, unless a client still holds it. */
+uint64_t reap_done_until(struct meta_server *s);
 void reap_tick(struct meta_server *s, uint64_t now);
 
 /* ---- server_members.c ---- */

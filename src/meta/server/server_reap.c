@@ -28,6 +28,8 @@ struct reaper {
     uint64_t began;    /* when the last pass began, ... */
     uint64_t inodes, orphans; /* ... and how many of these there were */
     bool releases;     /* That pass has released the content of a directory. */
+    uint64_t complete[2]; /* when the last two passes began that left no content of a directory for later, the older one first */
+    bool searched;     /* The last pass has looked at the orphans. */
     uint64_t hurry_at; /* The next pass begins no later than this; 0: not set. */
 };
 
@@ -117,10 +119,22 @@ static void reap_unsettled(struct meta_server *s)
 
 static void pass_continue(struct meta_server *s);
 
+static bool pass_had_effect(struct meta_server *s, const struct reaper *r)
+{
+    uint64_t inodes, blocks;
+
+    fsm_usage(s->fsm, &inodes, &blocks);
+    return inodes != r->inodes || fsm_orphan_count(s->fsm) != r->orphans;
+}
+
 static void pass_begin(struct meta_server *s, struct reaper *r)
 {
     uint64_t blocks;
 
+    if (r->searched && !(r->releases && pass_had_effect(s, r))) {
+        r->complete[0] = r->complete[1];
+        r->complete[1] = r->began;
+    }
     r->began = env_now(s->env);
     r->after = r->hurry_at = 0;
     r->releases = false;
@@ -128,15 +142,13 @@ static void pass_begin(struct meta_server *s, struct reaper *r)
     fsm_usage(s->fsm, &r->inodes, &blocks);
     if (!s->lead->settled)
         reap_unsettled(s);
-    r->passing = s->lead->settled || !TC_RULE(REAP_LISTED);
+    r->passing = r->searched = s->lead->settled || !TC_RULE(REAP_LISTED);
 }
 
-static bool pass_had_effect(struct meta_server *s, const struct reaper *r)
+/* One pass asks the clients to release an orphan, and the next one reaps it. */
+uint64_t reap_done_until(struct meta_server *s)
 {
-    uint64_t inodes, blocks;
-
-    fsm_usage(s->fsm, &inodes, &blocks);
-    return inodes != r->inodes || fsm_orphan_count(s->fsm) != r->orphans;
+    return fsm_orphan_count(s->fsm) ? reaper_of(s)->complete[0] : env_now(s->env);
 }
 
 static void reap_applied(struct meta_server *s, struct meta_op *op, int status TC_UNUSED)

@@ -14,7 +14,7 @@ void notices_on_beat(struct finder *d, const struct store_beat_res *res)
     n->last = res->class_notices;
     if (!n->goal_at && !res->reclassifying) {
         n->goal = n->last;
-        n->goal_at = n->heard_at;
+        n->goal_at = n->heard_at - (MIN(res->deleting_ms, n->heard_at / NS_PER_MS) * NS_PER_MS);
         n->goal_pending = n->pending_until;
     }
     n->goal = MIN(n->goal, n->last); /* The metadata may have been restored. */
@@ -56,7 +56,7 @@ uint64_t notices_lag_ns(struct finder *d)
 
     if (n->goal_at && n->done >= n->goal && n->done <= n->last && n->gaps == n->gaps_walked && d->counted && has_asked_again(d) &&
         !span_list_tally(d->list, SPAN_ALL_CLASSES).spans[SPAN_NEW]) {
-        n->sorted_at = n->goal_at;
+        n->sorted_at = MAX(n->sorted_at, n->goal_at);
         n->goal_at = 0;
     }
     return env_now(d->s->env) - n->sorted_at;
