@@ -102,8 +102,9 @@ static bool quota_is_undecided(const struct meta_server *s)
 static void reap_unsettled(struct meta_server *s)
 {
     struct meta_session *x, *tmp;
+    struct fsm_snapshot ended; /* Its sweep waits for the same sessions. */
 
-    if (!reap_waits(s) && !quota_is_undecided(s))
+    if (!reap_waits(s) && !quota_is_undecided(s) && !fsm_snapshot_ended(s->fsm, &ended))
         return;
     HASH_ITER(hh, s->lead->sessions, x, tmp)
     {
@@ -145,7 +146,7 @@ static void pass_begin(struct meta_server *s, struct reaper *r)
     r->passing = r->searched = s->lead->settled || !TC_RULE(REAP_LISTED);
 }
 
-/* One pass asks the clients to release an orphan, and the next one reaps it. */
+/* The second pass finds the orphans that their clients have released since the first. */
 uint64_t reap_done_until(struct meta_server *s)
 {
     return fsm_orphan_count(s->fsm) ? reaper_of(s)->complete[0] : env_now(s->env);
