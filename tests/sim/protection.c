@@ -203,7 +203,9 @@ static uint64_t verified_since(const struct protection *p, uint32_t pg, unsigned
 /* The members rightly told a former replica that its write had failed, and the writer's next attempt has reached them since. */
 static bool was_disproved(const struct protection *p, const struct census_version *v, unsigned node)
 {
-    return (v->strays >> node & 1) && v->settled_at > ago(p, p->c->stripes->grace_ns);
+    const bool member = map_is_c1(&p->pgs[v->chunk->pg].map, p->c->stripes->nodes[node].store);
+
+    return (v->strays >> node & 1) && !member && (v->bytes | v->stubs) && v->settled_at > ago(p, p->c->stripes->grace_ns);
 }
 
 /* A stub counts as a replica, because it is the only address of its bytes. */
