@@ -319,10 +319,10 @@ static void print_total(const struct path_scrub *s)
 
     if (s->walk.c->json) {
         json_print_line(path_walk_json(&s->walk, json_pack(
-            "{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:O}", "files", (json_int_t)files, "chunks", (json_int_t)t->chunks,
+            "{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:O, s:b}", "files", (json_int_t)files, "chunks", (json_int_t)t->chunks,
             "blocks_read", (json_int_t)t->blocks_read, "fragments_read", (json_int_t)t->fragments_read, "found", (json_int_t)found,
             "repaired", (json_int_t)repaired, "left", (json_int_t)left, "undecodable_bytes", (json_int_t)t->stripeless * BLOCK_SIZE,
-            "unanswered", (json_int_t)t->unanswered, "bad_files", s->damaged)));
+            "unanswered", (json_int_t)t->unanswered, "bad_files", s->damaged, "index_files_left_out", t->chunks > 0)));
         return;
     }
     printf("Scrubbed %" PRIu64 " file%s (%" PRIu64 " block replica%s and %" PRIu64 " fragment%s): %" PRIu64 " corrupt, %" PRIu64

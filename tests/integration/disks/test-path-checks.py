@@ -376,6 +376,7 @@ def journal(c, mount):
     doc = ask(c, 0, 'scrub', file)
     assert (doc['found'], doc['repaired']) == (1, 1), doc
     assert ask(c, 0, 'scrub', file)['found'] == 0
+    assert doc['index_files_left_out'] is True, doc
     assert "Not checked: the nodes' index files" in c.tercet('scrub', str(file)).stdout
     print('ok: a corrupt journal record')
 
