@@ -422,6 +422,16 @@ START_TEST(only_large_files_that_change_their_class_are_noticed)
 }
 END_TEST
 
+START_TEST(a_file_is_noticed_before_its_first_commit)
+{
+    const uint64_t file = make(dirs[WEAK], "file", S_IFREG);
+
+    OK(w_get_x(&w, file));
+    OK(w_rename(&w, dirs[WEAK], "file", dirs[WIDE], "file", 0));
+    ck_assert_uint_eq(noticed(file), 1);
+}
+END_TEST
+
 /* A deleted file has the class that it had until it is reaped, and then that of the directory in which a snapshot sees it. */
 START_TEST(a_retained_file_that_changes_its_class_is_noticed)
 {
@@ -932,7 +942,7 @@ int main(void)
                                   the_end_of_a_directory_without_a_class_starts_a_walk, a_walk_hides_no_other_notice,
                                   a_move_starts_a_walk_only_if_snapshots_may_have_files_below_it,
                                   a_retained_file_with_hard_links_is_not_weakened, moves_do_not_restart_the_scan_of_retained_clones,
-                                  deep_deleted_trees_stay_within_the_budget};
+                                  deep_deleted_trees_stay_within_the_budget, a_file_is_noticed_before_its_first_commit};
     Suite *suite = suite_create("fsm-class-sharing");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);
