@@ -402,16 +402,90 @@ START_TEST(waiting_covers_the_end_of_a_deleted_file)
 }
 END_TEST
 
-START_TEST(an_older_snapshot_decides_after_a_deletion)
+static void open_and_unlink(struct actor *a)
+{
+    OK(a_lookup(a, weak, "f"));
+    OK(a_open(a, a->ino, O_RDONLY, &scene.f));
+    OK(a_unlink(a, weak, "f", false));
+}
+
+static void close_file(struct actor *a)
+{
+    a_release(a, scene.f, a->cl->kills);
+}
+
+/* The client keeps its reference until the leader asks for it. */
+START_TEST(waiting_covers_a_deleted_file_that_a_client_has_not_released)
 {
     const uint64_t ino = weaken_after_snapshot();
 
-    snapshot_take("newer");
+    as_client(open_and_unlink, NULL);
+    as_client(close_file, NULL);
+    wait_and_expect_strong(ino);
+}
+END_TEST
+
+START_TEST(waiting_ends_while_a_deleted_file_is_open)
+{
+    const uint64_t ino = weaken_after_snapshot();
+    uint64_t began;
+
+    as_client(open_and_unlink, NULL);
+    began = sim_now(scene.c->s);
+    AWAIT(is_settled_since(began));
+    ck_assert(has_parity(ino, 1));
+    as_client(close_file, NULL);
+    AWAIT(has_parity(ino, 2));
+}
+END_TEST
+
+static void view_newer_snapshot(struct actor *a)
+{
+    OK(a_snapshot(a, INO_ROOT, "newer"));
+    OK(a_lookup(a, a->ino, "weak"));
+}
+
+/* Deletes the snapshot that gives the weak class to a deleted file. Its sweep waits until the client has given up its view. */
+static uint64_t block_sweep(struct trap **out_acks)
+{
+    uint64_t ino;
+
+    scene.ttl_ms = 20000;
+    ino = weaken_after_snapshot();
+    as_client(view_newer_snapshot, NULL);
     change(do_unlink, weak, "f", 0, NULL);
     run_ms(10000);
     ck_assert(has_parity(ino, 1));
+    *out_acks = trap_set((struct trap){.type = MSG_RECALL_ACK});
     snapshot_delete("newer");
-    wait_and_expect_strong(ino);
+    return ino;
+}
+
+START_TEST(waiting_covers_the_sweep_of_a_deleted_snapshot)
+{
+    struct trap *acks;
+    const uint64_t ino = block_sweep(&acks), began = sim_now(scene.c->s);
+
+    run_ms(5000);
+    ck_assert(acks->caught && has_parity(ino, 1) && !is_settled_since(began));
+    trap_release(acks);
+    AWAIT(is_settled_since(began));
+    ck_assert(has_parity(ino, 2));
+}
+END_TEST
+
+START_TEST(a_new_leader_sweeps_although_a_client_is_suspended)
+{
+    struct trap *acks;
+    const uint64_t ino = block_sweep(&acks), began = sim_now(scene.c->s);
+
+    scene_cut(&scene, 0, true, true, true);
+    member_kill(&scene.c->members[0]);
+    member_boot(&scene.c->members[0]);
+    run_ms(5000);
+    ck_assert(has_parity(ino, 1) && !is_settled_since(began));
+    AWAIT(is_settled_since(began));
+    ck_assert(has_parity(ino, 2));
 }
 END_TEST
 
@@ -423,7 +497,9 @@ int main(void)
                                   a_round_spares_the_replicas_of_a_file_that_has_left_its_class,
                                   a_round_spares_the_safer_stripe_of_a_file_that_has_left_its_class,
                                   a_walk_for_notices_spares_the_stripes_that_have_their_class, waiting_covers_the_data_of_a_late_create,
-                                  waiting_covers_the_end_of_a_deleted_file, an_older_snapshot_decides_after_a_deletion};
+                                  waiting_covers_the_end_of_a_deleted_file, waiting_covers_the_sweep_of_a_deleted_snapshot,
+                                  waiting_covers_a_deleted_file_that_a_client_has_not_released, waiting_ends_while_a_deleted_file_is_open,
+                                  a_new_leader_sweeps_although_a_client_is_suspended};
 
     return cases_run("class-sharing", tests, ARRAY_SIZE(tests));
 }

@@ -32,7 +32,7 @@ static const char *progress_text(const struct status_class *k, char out[PROGRESS
     char bytes[16], rate[16], time[DURATION_TEXT];
 
     if (k->settled)
-        return "waiting for the storage nodes to count the latest changes";
+        return "waiting until the latest writes, renames and deletions have been counted";
     if (!left)
         return k->stalled ? "stalled" : "waiting for the storage nodes to check its stripes";
     if (k->stalled || !k->rate || k->waits & STATUS_BIT(CLASS_WAIT_HOLDER_DOWN))

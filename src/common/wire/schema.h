@@ -1530,8 +1530,7 @@ WIRE_DECLARE(gc_item, GC_ITEM)
     F(boolean, gc_more, 32, false) /* More trims are waiting, so the node sends its next heartbeat as soon as it has done these. */ \
     S(survival, promised, 36, false) /* of the placement table (PROTOCOL 6.14) */ \
     F(u64, class_notices, 40, false) /* the number of the last notice of a changed class (PROTOCOL 23.18) */ \
-    F(boolean, reclassifying, 41, false) /* Earlier changes may cause further notices. */ \
-    F(u64, deleting_ms, 42, false) /* So may the deletions of files and snapshots that are younger than this. */
+    F(u64, unnoticed_ms, 42, false) /* Changes that are younger than this may cause further notices. */
 WIRE_DECLARE(store_beat_res, STORE_BEAT_RES)
 
 #define INO_CHECK_REQ(F, S, L)                                                                 \

@@ -98,6 +98,7 @@ int op_reclassify(struct fsm *f, const struct empty_msg *cmd);
 
 struct reclassify_state {
     uint64_t notices;
+    uint64_t tasks_added, tasks_done;
     bool undecided; /* The classes of shared blocks are being determined. */
     bool has_work;  /* for CMD_RECLASSIFY */
 };

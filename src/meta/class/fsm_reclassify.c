@@ -484,7 +484,8 @@ struct reclassify_state fsm_reclassify_state(struct fsm *f)
         return (struct reclassify_state){0};
     p = reclassify_progress(f);
     f->io_error = 0;
-    return (struct reclassify_state){p.notices, claims_outdated(&p), claims_outdated(&p) || p.first_task < p.next_task};
+    return (struct reclassify_state){.notices = p.notices, .tasks_added = p.next_task, .tasks_done = p.first_task,
+                                     .undecided = claims_outdated(&p), .has_work = claims_outdated(&p) || p.first_task < p.next_task};
 }
 
 int fsm_class_notices(struct fsm *f, uint64_t after, struct wire_arena *a, struct class_notices_res *out)

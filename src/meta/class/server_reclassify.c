@@ -16,26 +16,51 @@ void reclassify_tick(struct meta_server *s)
         (void)proposal_submit(s, &s->lead->reclassify, CMD_RECLASSIFY, &empty_msg_schema, &(struct empty_msg){0}, reclassify_applied);
 }
 
-/* The end of an inode or of a pre-image can give another class to data in snapshots, and both follow their deletion in the background. */
-static uint64_t deleting_ns(struct meta_server *s)
+/* ---- The barrier, which finds a time before which all changes have their notices ---- */
+
+static void barrier_raise(struct meta_server *s, struct notice_barrier *b)
 {
-    const uint64_t now = env_now(s->env);
     struct fsm_snapshot snapshot;
 
-    if (!fsm_snapshot_ended(s->fsm, &snapshot))
-        s->lead->swept_at = now;
-    if (!layout_count(fsm_classes(s->fsm)) || !fsm_snapshot_next(s->fsm, 0, &snapshot))
-        return 0;
-    return now - MIN(s->lead->swept_at, reap_done_until(s));
+    *b = (struct notice_barrier){.passed = b->passed, .raised = env_now(s->env), .tasks = UINT64_MAX};
+    for (bool more = fsm_snapshot_ended(s->fsm, &snapshot); more; more = fsm_snapshot_next(s->fsm, snapshot.k, &snapshot))
+        b->last_ended = snapshot.ended ? snapshot.k : b->last_ended;
+}
+
+/* The end of an inode or of a pre-image can give another class to data in snapshots, and both follow their deletion in the background. */
+static bool deletions_are_complete(struct meta_server *s, const struct notice_barrier *b)
+{
+    struct fsm_snapshot snapshot;
+
+    if (!fsm_snapshot_next(s->fsm, 0, &snapshot))
+        return true;
+    return reap_done_until(s) >= b->raised && (!fsm_snapshot_ended(s->fsm, &snapshot) || snapshot.k > b->last_ended);
+}
+
+/* Deletions add tasks, so those are counted afterwards. */
+static bool barrier_pass(struct meta_server *s, struct notice_barrier *b, const struct reclassify_state *state)
+{
+    if (b->tasks == UINT64_MAX && deletions_are_complete(s, b))
+        b->tasks = state->tasks_added;
+    if (state->undecided || state->tasks_done < b->tasks)
+        return false;
+    b->passed = b->raised;
+    return true;
 }
 
 void reclassify_beat(struct meta_server *s, struct store_beat_res *res)
 {
     const struct reclassify_state state = fsm_reclassify_state(s->fsm);
+    struct notice_barrier *b = &s->lead->notice_barrier;
 
     res->class_notices = state.notices;
-    res->reclassifying = state.undecided;
-    res->deleting_ms = (deleting_ns(s) + NS_PER_MS - 1) / NS_PER_MS;
+    if (!layout_count(fsm_classes(s->fsm)))
+        return;
+    if (!b->raised || barrier_pass(s, b, &state)) {
+        barrier_raise(s, b);
+        (void)barrier_pass(s, b, &state); /* Usually nothing is under way. */
+    }
+    res->unnoticed_ms = b->passed ? (env_now(s->env) - b->passed + NS_PER_MS - 1) / NS_PER_MS : UINT64_MAX;
 }
 
 void class_notices_request(struct meta_server *s, const struct request *q)

@@ -563,6 +563,15 @@ void lease_ask_orphan(struct leases *l, struct lease_ref *r, uint64_t now)
     lease_ask_open(l, NULL, r, now);
 }
 
+bool lease_orphan_is_open(const struct lease_ref *r)
+{
+    const struct lease_recall *c = lease_recalls_of(r->session, r->inode->ino);
+
+    while (c && !c->orphan)
+        c = c->same_next;
+    return r->orphan_wait > (c ? 2 : 1) * ORPHAN_ASK_NS; /* Each question doubles the wait. */
+}
+
 bool lease_wait_recovery(struct leases *l, struct lease_op *op, uint64_t ino)
 {
     struct lease_inode *i = lease_inode_get(l, ino);

@@ -127,6 +127,7 @@ struct lease_ref {
     uint64_t ask_at;     /* of X: a poll does not ask the holder to commit before this time */
     bool may_hold_x; /* X was granted and has not ended, or the reference was listed. */
     bool late;   /* known from a list alone: another may have been told that nobody has the inode (PROTOCOL 11.7) */
+    uint32_t orphan_after_s; /* server_reap.c: 1 + a second of env_now() before the inode's deletion, or 0 */
     uint64_t orphan_at;   /* next to be asked whether it is needed (lease_ask_orphan); 0: not yet thought of */
     uint64_t orphan_wait; /* between askings */
     struct lease_ref *prev, *next;   /* inode->refs */
@@ -263,6 +264,8 @@ void lease_recall_x(struct leases *l, struct lease_op *op, uint64_t ino, struct 
 /* @r is of an inode without a name. Ask its session, now and then, whether it needs it still: grants that it could not
  * use, and names that its kernel keeps, would hold the inode for as long as the session lives. */
 void lease_ask_orphan(struct leases *l, struct lease_ref *r, uint64_t now);
+/* Whether the session has answered that question at least once, and so had the inode open. */
+bool lease_orphan_is_open(const struct lease_ref *r);
 /* The same question, at once. The reference ends unless the inode is open there. @op (may be NULL) waits for the answer. */
 void lease_ask_open(struct leases *l, struct lease_op *op, struct lease_ref *r, uint64_t now);
 /*

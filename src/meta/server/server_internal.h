@@ -188,7 +188,12 @@ struct lead {
     uint32_t sweeps; /* that have ended */
     uint64_t unclean_seen, unclean_count;
     struct proposal pg_update, gc_trim, first_table, layouts, reclassify;
-    uint64_t swept_at; /* server_reclassify.c: the last time at which no deleted snapshot was left, or 0 */
+    struct notice_barrier { /* server_reclassify.c; the times are env_now() times */
+        uint64_t passed;     /* All changes of class before this time have their notices. It is 0 if there is no such time yet. */
+        uint64_t raised;     /* The same is awaited for this time, unless it is 0. */
+        uint32_t last_ended; /* the highest number of a snapshot that had been deleted by then */
+        uint64_t tasks;      /* So many must have run. It is UINT64_MAX until the deletions are complete. */
+    } notice_barrier;
     uint64_t table_wait_since;
     /* server_placement.c */
     struct table_plan *plans; /* server_table_plans.c */
@@ -778,7 +783,7 @@ void sessions_silent_tick(struct meta_server *s, uint64_t now); /* what silent s
 /* ---- server_reap.c ---- */
 void reap_held(struct meta_server *s, uint64_t ino); /* ends the hold of silent sessions on a deleted file */
 bool reap_waits(struct meta_server *s); /* there are orphans, and this leader may not reap yet */
-/* Returns the env_now() time before which every deleted inode has been reaped, unless a client still holds it. */
+/* Returns the env_now() time before which every deleted inode has been reaped, unless a client has it open. */
 uint64_t reap_done_until(struct meta_server *s);
 void reap_tick(struct meta_server *s, uint64_t now);
 

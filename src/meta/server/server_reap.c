@@ -28,8 +28,10 @@ struct reaper {
     uint64_t began;    /* when the last pass began, ... */
     uint64_t inodes, orphans; /* ... and how many of these there were */
     bool releases;     /* That pass has released the content of a directory. */
-    uint64_t complete[2]; /* when the last two passes began that left no content of a directory for later, the older one first */
-    bool searched;     /* The last pass has looked at the orphans. */
+    uint64_t complete; /* when the last pass began that left no content of a directory for later */
+    uint64_t covers;   /* The last pass has skipped no orphan from before this time, except for open ones. */
+    bool searched;     /* It has looked at the orphans at all. */
+    uint64_t done;     /* the highest such time of a complete pass */
     uint64_t hurry_at; /* The next pass begins no later than this; 0: not set. */
 };
 
@@ -52,6 +54,20 @@ static void ask(struct meta_server *s, struct lease_ref *r, bool hurry)
     lease_ask_orphan(s->lead->leases, r, now);
 }
 
+/*
+ * The pass does not cover the deletion until the holder is known to have the inode open. The holder of the write lease is not asked, and
+ * gives that up at once otherwise.
+ */
+static void note_holder(struct reaper *reaper, struct lease_ref *r, bool writes)
+{
+    const bool is_new = !r->orphan_after_s;
+
+    if (is_new)
+        r->orphan_after_s = 1 + (uint32_t)(reaper->complete / NS_PER_S);
+    if (is_new || (!writes && !lease_orphan_is_open(r)))
+        reaper->covers = MIN(reaper->covers, (r->orphan_after_s - 1) * NS_PER_S);
+}
+
 /* An orphan waits for whoever may hold it: those who are silent for a TTL need not be waited for, others are asked. */
 static void ask_holders(struct meta_server *s, uint64_t ino, bool hurry)
 {
@@ -70,6 +86,7 @@ static void ask_holders(struct meta_server *s, uint64_t ino, bool hurry)
         struct meta_session *x = container_of(r->session, struct meta_session, lease);
 
         next = r->next;
+        note_holder(reaper_of(s), r, x == holder);
         if (session_silent(s, x) && session_may_suspend(s, x)) {
             if (x != holder) /* it finds out when it is back */
                 lease_ref_end(s->lead->leases, r);
@@ -133,10 +150,10 @@ static void pass_begin(struct meta_server *s, struct reaper *r)
     uint64_t blocks;
 
     if (r->searched && !(r->releases && pass_had_effect(s, r))) {
-        r->complete[0] = r->complete[1];
-        r->complete[1] = r->began;
+        r->complete = r->began;
+        r->done = MAX(r->done, r->covers);
     }
-    r->began = env_now(s->env);
+    r->began = r->covers = env_now(s->env);
     r->after = r->hurry_at = 0;
     r->releases = false;
     r->orphans = fsm_orphan_count(s->fsm);
@@ -146,10 +163,9 @@ static void pass_begin(struct meta_server *s, struct reaper *r)
     r->passing = r->searched = s->lead->settled || !TC_RULE(REAP_LISTED);
 }
 
-/* The second pass finds the orphans that their clients have released since the first. */
 uint64_t reap_done_until(struct meta_server *s)
 {
-    return fsm_orphan_count(s->fsm) ? reaper_of(s)->complete[0] : env_now(s->env);
+    return fsm_orphan_count(s->fsm) ? reaper_of(s)->done : env_now(s->env);
 }
 
 static void reap_applied(struct meta_server *s, struct meta_op *op, int status TC_UNUSED)

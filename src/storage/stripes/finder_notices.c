@@ -12,9 +12,9 @@ void notices_on_beat(struct finder *d, const struct store_beat_res *res)
     struct finder_notices *n = &d->notices;
 
     n->last = res->class_notices;
-    if (!n->goal_at && !res->reclassifying) {
+    if (!n->goal_at && res->unnoticed_ms < n->heard_at / NS_PER_MS) {
         n->goal = n->last;
-        n->goal_at = n->heard_at - (MIN(res->deleting_ms, n->heard_at / NS_PER_MS) * NS_PER_MS);
+        n->goal_at = n->heard_at - (res->unnoticed_ms * NS_PER_MS);
         n->goal_pending = n->pending_until;
     }
     n->goal = MIN(n->goal, n->last); /* The metadata may have been restored. */
