@@ -28,7 +28,7 @@ struct data_file data_file_of_attr(const struct attr *a)
     struct data_file f = data_file_of(a->file ? a->file : a->ino, a->size);
 
     f.layers[0].below = a->below;
-    for (uint32_t i = 0; i < MIN(a->horizons.n, (uint32_t)HORIZON_MAX); i++)
+    for (uint32_t i = 0; i < MIN(a->horizons.n, (uint32_t)HORIZON_ROOM); i++)
         f.layers[0].horizons[f.layers[0].n_horizons++] = a->horizons.items[i];
     for (uint32_t i = 0; i < MIN(a->bases.n, (uint32_t)BASES_MAX); i++) {
         f.layers[i].since = a->bases.items[i].epoch;

@@ -42,7 +42,7 @@ struct data_file {
         uint64_t ino, size;
         uint64_t since; /* The layer below hides the blocks from epochs before this one. */
         uint32_t below, n_horizons;
-        struct horizon horizons[HORIZON_MAX]; /* the truncation history (PROTOCOL 5.1) */
+        struct horizon horizons[HORIZON_ROOM]; /* the truncation history (PROTOCOL 5.1) */
     } layers[BASES_MAX + 1];
     unsigned n_layers;
 };

@@ -114,7 +114,7 @@ static void add_truncation(struct census_file *f, const struct horizon *t)
 
 static const struct census_file *read_truncations(struct census *k, struct fsm *state, uint64_t ino)
 {
-    struct horizon records[HORIZON_MAX];
+    struct horizon records[HORIZON_ROOM];
     struct census_file *f;
     bool held;
 

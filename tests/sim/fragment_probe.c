@@ -107,7 +107,7 @@ struct survey {
     bool alive;
     uint64_t first_byte; /* of the span */
     uint64_t kept[FSM_KEPT_MAX];
-    struct horizon truncations[HORIZON_MAX];
+    struct horizon truncations[HORIZON_ROOM];
     uint32_t n_kept, n_truncations;
     /* The rest describes one chunk. */
     const struct map_pg *pg;

@@ -196,12 +196,12 @@ static void layers_answer(struct tc_call *call, int status)
     const struct inode *i = call->ino;
     struct base layers[BASES_MAX + 1];
     unsigned n = MIN(i->attr.bases.n, BASES_MAX);
-    uint64_t horizons[2 * HORIZON_MAX];
+    uint64_t horizons[2 * HORIZON_ROOM];
     struct attr a;
 
     inode_attr(i, &a);
     layers[0] = (struct base){.file = inode_in_stores(i), .below = a.below, .size = a.size, .horizons = {horizons, 0}};
-    for (uint32_t h = 0; h < MIN(i->attr.horizons.n, (uint32_t)HORIZON_MAX); h++) {
+    for (uint32_t h = 0; h < MIN(i->attr.horizons.n, (uint32_t)HORIZON_ROOM); h++) {
         horizons[layers[0].horizons.n++] = i->attr.horizons.items[h].size;
         horizons[layers[0].horizons.n++] = i->attr.horizons.items[h].epoch;
     }

@@ -39,6 +39,7 @@ static inline bool ino_is_view(uint64_t ino)
 #define INO_SHARE_SHIFT 44
 #define SHARES_MAX 4095u
 #define HORIZON_MAX 17 /* 16, and one that size recovery may add (PROTOCOL 3.6) */
+#define HORIZON_ROOM 32 /* what an inode can hold, because several recoveries in a row may add more; the size of every buffer */
 
 /*
  * What a program can do. The level in force is what all members agreed on by an entry (CMD_LEVEL): entries, rows and fields

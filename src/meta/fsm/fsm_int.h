@@ -32,7 +32,7 @@
 #include "namespace/rules.h"
 
 #define FSM_FORMAT_VERSION 1
-#define FSM_HORIZON_ROOM 32 /* room in memory: HORIZON_MAX, and recoveries in a row */
+#define FSM_HORIZON_ROOM HORIZON_ROOM /* room in memory: HORIZON_MAX, and recoveries in a row */
 #define FSM_CACHE_INODES 16384u
 #define FSM_CACHE_DIR_LIVES 4 /* every name below leads through it */
 #define FSM_CACHE_VISITS 64u

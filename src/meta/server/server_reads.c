@@ -415,7 +415,7 @@ static void ino_check(struct meta_server *s, struct request *q)
     uint8_t *states = wire_arena_alloc(&s->arena, req->inos.n ? req->inos.n : 1);
     uint8_t *held = wire_arena_alloc(&s->arena, req->inos.n ? req->inos.n : 1);
     struct ino_trim *trims = wire_arena_alloc(&s->arena, INO_TRIMS_MAX * sizeof(*trims));
-    struct horizon horizon[HORIZON_MAX];
+    struct horizon horizon[HORIZON_ROOM];
     struct ino_facts facts;
     struct attr attr;
 
