@@ -1076,6 +1076,39 @@ static int recovered(uint64_t ino, uint64_t epoch, bool found, uint64_t size)
     return world_apply(&w, CMD_SIZE_RECOVERED, &cmd_size_recovered_schema, &cmd);
 }
 
+/* Extends the file, and loses the writer. Each such recovery adds a truncation record. */
+static int extend_and_recover(uint64_t ino, uint64_t size)
+{
+    const int r = w_truncate(&w, ino, size, 0);
+
+    if (r == 0) {
+        ck_assert_int_eq(w_expire(&w, w.session), 0);
+        ck_assert_int_eq(recovered(ino, w_attr(&w, ino).epoch, false, 0), 0);
+        w.session = world_session(&w);
+    }
+    return r;
+}
+
+START_TEST(test_recoveries_leave_room)
+{
+    const uint64_t ino = file_x("f");
+    struct horizon records[HORIZON_ROOM];
+    uint64_t size = 1;
+    bool held;
+
+    for (; size <= HORIZON_MAX + 1; size++)
+        ck_assert_int_eq(extend_and_recover(ino, size), 0);
+    ck_assert_uint_eq(fsm_ino_garbage(w.f, ino, &held, records), HORIZON_MAX + 1);
+    ck_assert_int_eq(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = LEVEL_POSIX}), 0);
+    ck_assert_int_eq(extend_and_recover(ino, size), -TC_E_LIMIT);
+    ck_assert_int_eq(extend_and_recover(ino, 1), 0);
+    for (size = 2; size <= HORIZON_MAX; size++)
+        ck_assert_int_eq(extend_and_recover(ino, size), 0);
+    ck_assert_int_eq(extend_and_recover(ino, size), -TC_E_LIMIT);
+    ck_assert_uint_eq(w_attr(&w, ino).horizons.n, HORIZON_MAX);
+}
+END_TEST
+
 static int reconciled(uint64_t ino, uint64_t epoch)
 {
     struct cmd_reconciled cmd = {.ino = ino, .mark_change = epoch};
@@ -1618,6 +1651,7 @@ int main(void)
     tcase_add_test(tc, test_disowned);
     tcase_add_test(tc, test_locks);
     tcase_add_test(tc, test_recovered_size);
+    tcase_add_test(tc, test_recoveries_leave_room);
     tcase_add_test(tc, test_dead_holder);
     tcase_add_test(tc, test_oldest_epoch);
     tcase_add_test(tc, test_gave_up);

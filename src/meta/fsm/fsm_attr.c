@@ -46,13 +46,15 @@ static void xattr_drop(struct fsm *f, struct inode *in, struct wire_str name, si
 
 /* ---- setattr --------------------------------------------------------------------------------- */
 
-static int check_size(const struct inode *in, const struct setattr_req *req)
+static int check_size(const struct fsm *f, const struct inode *in, const struct setattr_req *req)
 {
     if (req->size > FSM_SIZE_MAX || req->size_max > FSM_SIZE_MAX)
         return -TC_E_FBIG;
     if (req->size < MAX(in->since, req->size_max) &&
         horizon_after(in, req->size) >= HORIZON_MAX - (TC_RULE(HORIZON_MAX16) ? 1 : 0))
         return -TC_E_LIMIT; /* the holder rewrites behind an older entry first */
+    if (req->size > in->size && in->n_horizon >= HORIZON_MAX && fsm_level(f) >= LEVEL_POSIX)
+        return -TC_E_LIMIT; /* A size recovery at the larger size would add one more. */
     return 0;
 }
 
@@ -141,7 +143,7 @@ int op_setattr(struct fsm *f, const struct setattr_req *req, const struct stream
     if (r == 0 && !batched && (req->mask & (SET_SIZE | SET_MTIME | SET_MTIME_NOW)))
         r = locked_check(f, in);
     if (r == 0 && (req->mask & SET_SIZE))
-        r = check_size(in, req);
+        r = check_size(f, in, req);
     if (r == 0 && (req->mask & SET_SIZE))
         r = version_detach_check(f, in, NULL);
     if (r == 0 && (req->mask & SET_SIZE))
