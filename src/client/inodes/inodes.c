@@ -107,13 +107,23 @@ void inode_opened(struct inode *i)
         i->lookups = 1;
 }
 
+/* An outdated dentry can make the kernel keep a deleted file indefinitely, so its lease must not wait for that. */
+static bool is_wanted_back(const struct inode *i)
+{
+    return i->orphan_asked && S_ISREG(i->attr.mode) && i->attr.nlink == 0 && !i->x;
+}
+
 void inode_closed(struct tc_client *c, struct inode *i)
 {
     ASSERT(i->opens > 0);
     i->opens--;
     i->view_reused = i->view_reused && i->opens > 0;
-    if (i->opens == 0 && i->held == LEASE_O && i->phase == RECALL_IDLE)
+    if (i->opens == 0 && i->held == LEASE_O && i->phase == RECALL_IDLE) {
         lease_release(c, i);
+    } else if (i->opens == 0 && i->held && i->phase == RECALL_IDLE && is_wanted_back(i)) {
+        lease_release(c, i);
+        lease_purge_outside(c, i);
+    }
     inode_unpin(c, i);
 }
 

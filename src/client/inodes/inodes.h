@@ -335,6 +335,7 @@ struct inode {
     struct inode_recall recall;
     struct lease_hold hold;
     struct deferred_recall *deferred; /* hold_time.c */
+    bool orphan_asked;      /* The leader has asked for this deleted inode, and will not ask again soon. */
     bool removed_elsewhere; /* its last name: we were told when we did not know */
     bool released_early; /* early_release.c has had its one turn with this file */
 

@@ -625,6 +625,7 @@ void recall_deliver(struct tc_client *c, uint64_t term, const struct recall_item
     if (it->orphan) {
         i->removed_elsewhere = i->removed_elsewhere || i->attr.nlink > 0; /* also when it is asked for again */
         i->attr.nlink = 0; /* for good */
+        i->orphan_asked = true;
     }
     inode_pin(i);
     rc->name = tc_malloc((size_t)it->name.n + 1);
