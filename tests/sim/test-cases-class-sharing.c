@@ -409,6 +409,11 @@ static void open_and_unlink(struct actor *a)
     OK(a_unlink(a, weak, "f", false));
 }
 
+static void read_open_file(struct actor *a)
+{
+    OK(a_read(a, scene.f, 0, 1));
+}
+
 static void close_file(struct actor *a)
 {
     a_release(a, scene.f, a->cl->kills);
@@ -434,8 +439,31 @@ START_TEST(waiting_ends_while_a_deleted_file_is_open)
     began = sim_now(scene.c->s);
     AWAIT(is_settled_since(began));
     ck_assert(has_parity(ino, 1));
+    run_ms(40000); /* The leader now asks only rarely. */
+    as_client(read_open_file, NULL);
     as_client(close_file, NULL);
-    AWAIT(has_parity(ino, 2));
+    wait_and_expect_strong(ino);
+}
+END_TEST
+
+static void write_and_unlink(struct actor *a)
+{
+    OK(a_lookup(a, weak, "f"));
+    OK(a_open(a, a->ino, O_RDWR, &scene.f));
+    OK(a_write(a, scene.f, "x", 1, 0, false));
+    OK(a_fsync(a, scene.f));
+    OK(a_unlink(a, weak, "f", false));
+}
+
+START_TEST(waiting_covers_a_deleted_file_whose_writer_is_gone)
+{
+    uint64_t ino;
+
+    scene.ttl_ms = 20000;
+    ino = weaken_after_snapshot();
+    as_client(write_and_unlink, NULL);
+    scene_cut(&scene, 0, true, true, true);
+    wait_and_expect_strong(ino);
 }
 END_TEST
 
@@ -499,7 +527,7 @@ int main(void)
                                   a_walk_for_notices_spares_the_stripes_that_have_their_class, waiting_covers_the_data_of_a_late_create,
                                   waiting_covers_the_end_of_a_deleted_file, waiting_covers_the_sweep_of_a_deleted_snapshot,
                                   waiting_covers_a_deleted_file_that_a_client_has_not_released, waiting_ends_while_a_deleted_file_is_open,
-                                  a_new_leader_sweeps_although_a_client_is_suspended};
+                                  a_new_leader_sweeps_although_a_client_is_suspended, waiting_covers_a_deleted_file_whose_writer_is_gone};
 
     return cases_run("class-sharing", tests, ARRAY_SIZE(tests));
 }

@@ -12,6 +12,7 @@
 #include "meta/server/server_internal.h"
 
 #define TIGHT_REAP_MS 200u /* some store is short of space: what was removed goes soon */
+#define CLOSE_DELAY_NS (3 * NS_PER_S) /* A client reports within this time that it has closed a deleted file. */
 #define REAPS_MAX 4u       /* entries in flight */
 
 struct reap_entry {
@@ -55,16 +56,16 @@ static void ask(struct meta_server *s, struct lease_ref *r, bool hurry)
 }
 
 /*
- * The pass does not cover the deletion until the holder is known to have the inode open. The holder of the write lease is not asked, and
- * gives that up at once otherwise.
+ * The pass covers only the deletions up to a time at which each holder evidently had its inode open. The holder of the write lease is not
+ * asked, because it returns that lease once it is idle.
  */
-static void note_holder(struct reaper *reaper, struct lease_ref *r, bool writes)
+static void note_holder(struct reaper *reaper, struct lease_ref *r, const struct meta_session *x, bool writes)
 {
-    const bool is_new = !r->orphan_after_s;
-
-    if (is_new)
+    if (!r->orphan_after_s)
         r->orphan_after_s = 1 + (uint32_t)(reaper->complete / NS_PER_S);
-    if (is_new || (!writes && !lease_orphan_is_open(r)))
+    if (writes || lease_orphan_is_open(r))
+        reaper->covers = MIN(reaper->covers, x->heard_at - MIN(x->heard_at, CLOSE_DELAY_NS));
+    else
         reaper->covers = MIN(reaper->covers, (r->orphan_after_s - 1) * NS_PER_S);
 }
 
@@ -86,7 +87,7 @@ static void ask_holders(struct meta_server *s, uint64_t ino, bool hurry)
         struct meta_session *x = container_of(r->session, struct meta_session, lease);
 
         next = r->next;
-        note_holder(reaper_of(s), r, x == holder);
+        note_holder(reaper_of(s), r, x, x == holder);
         if (session_silent(s, x) && session_may_suspend(s, x)) {
             if (x != holder) /* it finds out when it is back */
                 lease_ref_end(s->lead->leases, r);
@@ -129,7 +130,7 @@ static void reap_unsettled(struct meta_server *s)
             lease_session_drop_s(s->lead->leases, &x->lease); /* a list that comes later begins another generation */
             session_asserted(s, x);
         } else if (x->old && session_silent(s, x))
-            session_expire(s, x, "unresponsive, and may hold a deleted file open");
+            session_expire(s, x, "unresponsive, and may hold a deleted file or snapshot");
     }
 }
 
