@@ -174,7 +174,7 @@ uint64_t stripes_start(struct stripes_setup setup)
     scene.snapshots = true;
     scene.tiny_stripes = !setup.real_sizes;
     scene.late = delay_of;
-    ck_assert_msg(scene_start(&scene, 1, NULL), "%s", scene.c->why);
+    ck_assert_msg(scene_start(&scene, MAX(setup.clients, 1U), NULL), "%s", scene.c->why);
     scene.c->opt.verbose = getenv("TC_VERBOSE") != NULL;
     if (scene.c->opt.verbose)
         log_setup(LOG_LEVEL_DEBUG, 2);

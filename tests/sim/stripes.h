@@ -28,6 +28,7 @@ extern struct scene scene;
 
 struct stripes_setup {
     uint32_t k, m;    /* of the class "archive" */
+    unsigned clients; /* 0: 1 */
     unsigned spares;  /* nodes beyond k + m; there are at least 3 in all */
     uint64_t after_s;
     uint64_t grace_ms; /* see stripe_oracle_start() */
@@ -38,7 +39,7 @@ struct stripes_setup {
 };
 
 /*
- * Starts the scene with snapshots and one client, and gives the class "archive" to the root. Returns its ID. Fields of `scene` that the
+ * Starts the scene with snapshots, and gives the class "archive" to the root. Returns its ID. Fields of `scene` that the
  * case has set are kept. By default there are 4 groups in each table, and one metadata server.
  */
 uint64_t stripes_start(struct stripes_setup setup);

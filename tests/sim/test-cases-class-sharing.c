@@ -13,6 +13,8 @@ enum { LARGE = 200 };
 
 static uint64_t weak, strong; /* directories with the codes 2+1 and 2+2, in a root with the class default */
 
+static unsigned n_clients;
+
 struct name {
     uint64_t dir;
     const char *name;
@@ -87,7 +89,7 @@ static uint64_t start(void)
 {
     uint64_t ino;
 
-    stripes_start((struct stripes_setup){.k = 2, .m = 1, .spares = 1});
+    stripes_start((struct stripes_setup){.k = 2, .m = 1, .spares = 1, .clients = n_clients});
     (void)class_code(CLASS_ADD, "strong", 2, 2);
     set_class("default", INO_ROOT);
     weak = directory(INO_ROOT, "weak", "archive");
@@ -446,24 +448,45 @@ START_TEST(waiting_ends_while_a_deleted_file_is_open)
 }
 END_TEST
 
-static void write_and_unlink(struct actor *a)
+static void write_and_keep_open(struct actor *a)
 {
     OK(a_lookup(a, weak, "f"));
     OK(a_open(a, a->ino, O_RDWR, &scene.f));
     OK(a_write(a, scene.f, "x", 1, 0, false));
     OK(a_fsync(a, scene.f));
-    OK(a_unlink(a, weak, "f", false));
 }
 
-START_TEST(waiting_covers_a_deleted_file_whose_writer_is_gone)
+static void unlink_file(struct actor *a)
+{
+    ck_assert(actor_ready(a));
+    OK(a_unlink(a, weak, "f", false));
+    scene.ended = true;
+}
+
+static void lose_writer_after_unlink(unsigned by_client)
 {
     uint64_t ino;
 
     scene.ttl_ms = 20000;
+    n_clients = 2;
     ino = weaken_after_snapshot();
-    as_client(write_and_unlink, NULL);
+    as_client(write_and_keep_open, NULL);
+    actor_new(&scene.c->clients[by_client], unlink_file, NULL);
+    AWAIT(scene.ended);
     scene_cut(&scene, 0, true, true, true);
     wait_and_expect_strong(ino);
+}
+
+START_TEST(waiting_covers_a_deleted_file_whose_writer_is_gone)
+{
+    lose_writer_after_unlink(0);
+}
+END_TEST
+
+/* The writer then has no reference besides its write lease. */
+START_TEST(waiting_covers_such_a_file_if_another_client_has_deleted_it)
+{
+    lose_writer_after_unlink(1);
 }
 END_TEST
 
@@ -527,7 +550,8 @@ int main(void)
                                   a_walk_for_notices_spares_the_stripes_that_have_their_class, waiting_covers_the_data_of_a_late_create,
                                   waiting_covers_the_end_of_a_deleted_file, waiting_covers_the_sweep_of_a_deleted_snapshot,
                                   waiting_covers_a_deleted_file_that_a_client_has_not_released, waiting_ends_while_a_deleted_file_is_open,
-                                  a_new_leader_sweeps_although_a_client_is_suspended, waiting_covers_a_deleted_file_whose_writer_is_gone};
+                                  a_new_leader_sweeps_although_a_client_is_suspended, waiting_covers_a_deleted_file_whose_writer_is_gone,
+                                  waiting_covers_such_a_file_if_another_client_has_deleted_it};
 
     return cases_run("class-sharing", tests, ARRAY_SIZE(tests));
 }

@@ -55,16 +55,18 @@ static void ask(struct meta_server *s, struct lease_ref *r, bool hurry)
     lease_ask_orphan(s->lead->leases, r, now);
 }
 
-/*
- * The pass covers only the deletions up to a time at which each holder evidently had its inode open. The holder of the write lease is not
- * asked, because it returns that lease once it is idle.
- */
-static void note_holder(struct reaper *reaper, struct lease_ref *r, const struct meta_session *x, bool writes)
+/* The pass covers only the deletions up to a time at which each holder evidently had its inode open. */
+static void note_open(struct reaper *reaper, const struct meta_session *x)
+{
+    reaper->covers = MIN(reaper->covers, x->heard_at - MIN(x->heard_at, CLOSE_DELAY_NS));
+}
+
+static void note_reference(struct reaper *reaper, struct lease_ref *r, const struct meta_session *x)
 {
     if (!r->orphan_after_s)
         r->orphan_after_s = 1 + (uint32_t)(reaper->complete / NS_PER_S);
-    if (writes || lease_orphan_is_open(r))
-        reaper->covers = MIN(reaper->covers, x->heard_at - MIN(x->heard_at, CLOSE_DELAY_NS));
+    if (lease_orphan_is_open(r))
+        note_open(reaper, x);
     else
         reaper->covers = MIN(reaper->covers, (r->orphan_after_s - 1) * NS_PER_S);
 }
@@ -78,6 +80,8 @@ static void ask_holders(struct meta_server *s, uint64_t ino, bool hurry)
 
     if (fsm_lease(s->fsm, ino, &f) && !f.dead) {
         holder = lead_session(s, f.session);
+        if (holder) /* It is not asked, because it returns the write lease once that is idle. */
+            note_open(reaper_of(s), holder);
         if (holder && session_silent(s, holder) && session_may_suspend(s, holder))
             session_revoke_lease(s, holder, ino);
         else if (holder && session_silent(s, holder))
@@ -87,7 +91,8 @@ static void ask_holders(struct meta_server *s, uint64_t ino, bool hurry)
         struct meta_session *x = container_of(r->session, struct meta_session, lease);
 
         next = r->next;
-        note_holder(reaper_of(s), r, x, x == holder);
+        if (x != holder)
+            note_reference(reaper_of(s), r, x);
         if (session_silent(s, x) && session_may_suspend(s, x)) {
             if (x != holder) /* it finds out when it is back */
                 lease_ref_end(s->lead->leases, r);
