@@ -553,7 +553,7 @@ START_TEST(a_long_outage_costs_little)
 END_TEST
 
 /* The node misses the SEAL as a former replica, and then needs no copy, so none of its rows changes. */
-START_TEST(a_rejoining_replica_is_sealed)
+static uint64_t miss_seal(void)
 {
     uint64_t file;
 
@@ -562,8 +562,36 @@ START_TEST(a_rejoining_replica_is_sealed)
     cluster_say_replication(scene.c, (struct replication){2, 2, 1});
     AWAIT(is_striped(file));
     await_quiet();
+    return file;
+}
+
+START_TEST(a_rejoining_replica_is_sealed)
+{
+    const uint64_t file = miss_seal();
+
     cluster_say_replication(scene.c, (struct replication){3, 2, 2});
     AWAIT(cluster_placed(scene.c));
+    AWAIT(is_sealed(file));
+}
+END_TEST
+
+START_TEST(a_rejoining_replica_is_sealed_after_a_crash)
+{
+    const uint64_t file = miss_seal();
+    struct trap *asks = trap_set((struct trap){.type = MSG_INO_CHECK, .drop = true});
+
+    for (uint32_t node = 1; node <= scene.c->opt.n_store; node++)
+        storage_server_checkpoint(node_at(node)->server); /* A restart then starts no walk. */
+    run_ms(1000);
+    cluster_say_replication(scene.c, (struct replication){3, 2, 2});
+    run_ms(3000);
+    AWAIT(cluster_placed(scene.c));
+    ck_assert(!is_sealed(file));
+    for (uint32_t node = 1; node <= scene.c->opt.n_store; node++)
+        node_power_cut(node);
+    trap_stop(asks);
+    for (uint32_t node = 1; node <= scene.c->opt.n_store; node++)
+        store_boot(node_at(node));
     AWAIT(is_sealed(file));
 }
 END_TEST
@@ -578,6 +606,7 @@ int main(void)
         a_long_outage_costs_little, a_salvage_starts_a_walk, nobody_waits_for_an_encoder_with_a_hung_disk,
         a_walk_finds_a_sparse_file_with_history, a_stranded_version_does_not_stall_its_span,
         a_stranded_version_does_not_keep_a_dead_stripe, truncated_history_is_trimmed_and_not_spread, a_rejoining_replica_is_sealed,
+        a_rejoining_replica_is_sealed_after_a_crash,
     };
 
     return cases_run("finder", tests, ARRAY_SIZE(tests));

@@ -521,7 +521,7 @@ static void rows_end(struct merge *m)
         return;
     }
     cs->checkpoint_wanted = cs->checkpoint_late;
-    cs->packed_deleted = false;
+    cs->packed_deleted = cs->index_wanted = false;
     m->state = MERGE_FLUSH;
     m->job.run = flush_run;
     m->job.done = flush_done;
@@ -614,7 +614,7 @@ static bool room_is_awaited(const struct chunk_store *cs)
 static bool merge_due(const struct chunk_store *cs)
 {
     if (!cs->n_dirty && !cs->unlinks && cs->applied == cs->flushed)
-        return false;
+        return cs->index_wanted;
     if ((cs->unlinks || cs->n_retired) && (room_is_awaited(cs) || cs->n_retired * CHUNK_SIZE > cs->space_free / RETIRED_DIVISOR))
         return true;
     return cs->stalled || cs->pending_bytes + cs_cache_excess(cs) > cs->opt.memory.pending / 2 ||

@@ -412,6 +412,12 @@ bool chunk_store_congested(const struct chunk_store *cs)
     return (cs->n_dirty || cs->merge) && cs_cache_excess(cs) > cs->opt.memory.pending / 2 && !cs_short(cs);
 }
 
+void chunk_store_checkpoint_index(struct chunk_store *cs)
+{
+    cs->index_wanted = true;
+    chunk_store_checkpoint(cs);
+}
+
 void chunk_store_checkpoint(struct chunk_store *cs)
 {
     cs->checkpoint_wanted = true;

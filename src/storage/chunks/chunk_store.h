@@ -335,3 +335,5 @@ bool chunk_store_congested(const struct chunk_store *cs);
 
 /* Merge and checkpoint now; for tests and an orderly stop. */
 void chunk_store_checkpoint(struct chunk_store *cs);
+/* The same, even if only rows that the journal does not record have changed. */
+void chunk_store_checkpoint_index(struct chunk_store *cs);

@@ -124,6 +124,8 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum g
         if (kind == WORK_SHED)
             s->shed[pg] = epoch; /* durable, then BACKFILL (survey) */
         want(r, pg, p->again ? WORK_DIGEST : WORK_NONE);
+        if (kind == WORK_SHED && !r->n_shed && layout_count(s->map->classes))
+            chunk_store_checkpoint_index(s->cs); /* It has listed the spans whose SEAL it may have missed. */
         r->done++;
     } else if (current && kind == WORK_DROP) {
         p->retry_at = env_now(s->env) + former_retry_ns(&p->former);
