@@ -259,8 +259,8 @@ static void seal_after_early_deletion(bool deleted)
     }
     trap_release(put);
     scene_run(&scene, 500);
-    ck_assert_uint_gt(seal->caught, 0);
-    ck_assert_uint_eq(scene.c->stripes->n_released, 1);
+    ck_assert_int_eq(seal->caught > 0, !deleted); /* The round finds out that a dead file has no class. */
+    ck_assert_uint_eq(scene.c->stripes->n_released, !deleted);
 }
 
 START_TEST(a_file_can_be_deleted_between_two_fragments_of_a_stripe)

@@ -661,6 +661,17 @@ START_TEST(a_file_has_no_class_before_its_create)
 }
 END_TEST
 
+/* A restore holds the blocks of the files that it has lost, and they may have had a safer class than the root. */
+START_TEST(unused_blocks_stay_as_they_are)
+{
+    const uint64_t file = store(dirs[WIDE], "file", SIZE);
+
+    purge(dirs[WIDE], "file", file);
+    DUE(file, DEFAULT);
+    ck_assert_uint_eq(fsm_class_of_stripes(w.f, file), 0);
+}
+END_TEST
+
 /* A node may postpone the walk, so the files that are named next to it must not depend on it. */
 START_TEST(a_walk_hides_no_other_notice)
 {
@@ -942,7 +953,8 @@ int main(void)
                                   the_end_of_a_directory_without_a_class_starts_a_walk, a_walk_hides_no_other_notice,
                                   a_move_starts_a_walk_only_if_snapshots_may_have_files_below_it,
                                   a_retained_file_with_hard_links_is_not_weakened, moves_do_not_restart_the_scan_of_retained_clones,
-                                  deep_deleted_trees_stay_within_the_budget, a_file_is_noticed_before_its_first_commit};
+                                  deep_deleted_trees_stay_within_the_budget, a_file_is_noticed_before_its_first_commit,
+                                  unused_blocks_stay_as_they_are};
     Suite *suite = suite_create("fsm-class-sharing");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

@@ -303,7 +303,7 @@ uint64_t fsm_class_due(struct fsm *f, uint64_t ino)
     if (!id && !fsm_ino_state(f, ino)) /* The data of a small file can precede its create, which may also be lost. */
         return CLASS_DEFAULT | CLASS_PROVISIONAL;
     if (!id) /* If nothing says who uses the blocks, they stay as they are. */
-        return has_states(f, ino) ? CLASS_DEFAULT : class_of_dir(f, NULL);
+        return CLASS_DEFAULT;
     return in && in->home && holds_uploads(f, fsm_inode_get(f, in->home)) ? id | CLASS_PROVISIONAL : id;
 }
 
