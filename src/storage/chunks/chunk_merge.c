@@ -637,7 +637,7 @@ void merge_timer_fire(struct env_timer *t)
 
     uint64_t now = env_now(cs->env);
 
-    if (cs->merge || cs->failed || (!cs->n_dirty && !cs->unlinks))
+    if (cs->merge || cs->failed || (!cs->n_dirty && !cs->unlinks && !cs->index_wanted))
         return;
     if (now < cs->last_write + QUIET_NS && now < cs->last_merge + UNQUIET_NS_MAX)
         env_timer_set(cs->env, t, now + QUIET_NS);

@@ -64,6 +64,8 @@ static void want(struct recovery *r, uint64_t pg, enum group_work kind)
     r->n_drop += kind == WORK_DROP;
     r->n_drop -= p->want == WORK_DROP;
     ASSERT(r->n_fill + r->n_digest + r->n_drop <= r->n_want && r->n_shed <= r->n_fill);
+    if (p->want == WORK_SHED && !r->n_shed && layout_count(r->s->map->classes))
+        chunk_store_checkpoint_index(r->s->cs); /* It has listed the spans whose SEAL it may have missed. */
     if (kind == WORK_DROP && p->want != WORK_DROP)
         p->retry_at = env_now(r->s->env) + (r->tight || r->draining ? 0 : DROP_AFTER_NS);
     else if (p->want == WORK_DROP && kind != WORK_DROP)
@@ -124,8 +126,6 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum g
         if (kind == WORK_SHED)
             s->shed[pg] = epoch; /* durable, then BACKFILL (survey) */
         want(r, pg, p->again ? WORK_DIGEST : WORK_NONE);
-        if (kind == WORK_SHED && !r->n_shed && layout_count(s->map->classes))
-            chunk_store_checkpoint_index(s->cs); /* It has listed the spans whose SEAL it may have missed. */
         r->done++;
     } else if (current && kind == WORK_DROP) {
         p->retry_at = env_now(s->env) + former_retry_ns(&p->former);
