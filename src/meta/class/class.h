@@ -56,6 +56,8 @@ void fsm_count_kind(const struct fsm *f, uint64_t store, uint32_t counts[DISK_KI
 /* Whether any file may inherit its class from @dir. An empty directory may have files that only snapshots retain. */
 bool class_covers_files(const struct fsm *f, const struct inode *dir);
 int class_assign(struct fsm *f, uint64_t ino, uint64_t id);
+/* Gives @dir the default class unless it has one of its own, so that the blocks below it stay as they are. */
+void class_exempt(struct fsm *f, struct inode *dir);
 /* Call this before @in loses its name in @dir, so that it keeps its class in the trash. */
 void class_name_deleted(struct fsm *f, struct inode *in, const struct inode *dir);
 /* Adds the class of @dir, which is NULL if it no longer exists. The name is valid until the next entry. */

@@ -29,6 +29,12 @@ int class_assign(struct fsm *f, uint64_t ino, uint64_t id)
     return 0;
 }
 
+void class_exempt(struct fsm *f, struct inode *dir)
+{
+    if (claims_enabled(f) && !dir->class_id)
+        (void)class_assign(f, dir->ino, CLASS_DEFAULT);
+}
+
 static uint64_t class_recorded(const struct inode *dir)
 {
     return dir->class_id ? dir->class_id : dir->deleted_class;

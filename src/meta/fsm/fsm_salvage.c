@@ -17,6 +17,7 @@
 #include <stdio.h>
 
 #include "common/base/test_rules.h"
+#include "meta/class/class.h"
 #include "meta/fsm/fsm_salvage_int.h"
 
 #define LOST_FOUND "lost+found"
@@ -356,6 +357,7 @@ static struct inode *lost_found(struct fsm *f, struct inode *root)
         p.in = inode_of_root(f, LOST_FOUND_MODE);
         name_add(f, root, &p, p.in);
     }
+    class_exempt(f, p.in); /* Nothing says which class the data had, and that of the root may be weaker. */
     return p.in;
 }
 

@@ -7,7 +7,7 @@ import shutil
 import subprocess
 
 import suite
-from cluster import have_root, need_fuse, program
+from cluster import have_root, need_fuse, program, wait_until
 from gateway import Gateway
 from s3 import Client, S3Gateway, make_key
 from six_disks import NODES, SixDisks
@@ -173,6 +173,26 @@ def without_a_key(c, top):
         assert json.loads(p.stdout) == {'class': 'strong', 'inherited': True, 'data_checked': False} and 'not all data' in p.stderr, p
 
 
+@suite.step
+def lost_and_found(c, top):
+    c.tercet('class', 'set', 'weak', top)
+    c.tercet('meta', 'dump', c.dir + '/dump')
+    for name in 'strong', 'plain':
+        store('%s/%s/lost' % (top, name))
+    strong, plain = (os.stat('%s/%s/lost' % (top, name)).st_ino for name in ('strong', 'plain'))
+    wait(c, top)
+    c.mounts[0].umount()
+    c.empty_members()
+    c.tercet('meta', 'load', c.dir + '/dump', '--as-dumped', timeout=120)
+    top = c.mount('restored').path
+    wait_until('lost+found', lambda: all(os.path.exists('%s/lost+found/inode-%d' % (top, ino)) for ino in (strong, plain)))
+    wait_until('the end of the pause', lambda: c.tercet('class', 'resume', '--yes', check=False).returncode == 0, 120)
+    wait(c, top)
+    assert c.tercet('class', 'get', top + '/lost+found').stdout == 'default\n'
+    assert otherwise(c, '%s/lost+found/inode-%d' % (top, strong)) == [STRONG]
+    assert otherwise(c, '%s/lost+found/inode-%d' % (top, plain)) == []
+
+
 def main():
     need_fuse()
     with SixDisks(metas=1, cluster_conf='pg_count=16') as c:
@@ -186,6 +206,7 @@ def main():
             c.tercet('class', 'set', name, top + '/' + directory)
         for step in renames, copies, copies_over_http, clones_and_links, restores, rollbacks_into_default, objects, without_a_key:
             step(c, top)
+        lost_and_found(c, top)
 
 
 main()
