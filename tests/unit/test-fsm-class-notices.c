@@ -96,6 +96,14 @@ static int clone_file(const struct operands *o)
     return r < 0 ? r : share(w.entry.attr.ino, s && draw(4) == 0 ? view_ino(s->slot, o->file.ino) : o->file.ino);
 }
 
+/* Snapshots and clones may still use the blocks that the file had before. */
+static int clone_into_file(const struct operands *o)
+{
+    const int r = truncate_file(o);
+
+    return r < 0 ? r : share(o->file.ino, files[draw(n_files)].ino);
+}
+
 static int link_file(const struct operands *o)
 {
     return w_link(&w, o->file.ino, o->to, o->name);
@@ -164,6 +172,24 @@ static int restore_entry(const struct operands *o)
     return r;
 }
 
+/* Gives a file the content that it has in the newest snapshot, or that of an entry in the trash. */
+static int restore_in_place(const struct operands *o)
+{
+    const struct snapshot *s = snapshot_live(w.f, fsm_snapshots_made(w.f));
+    struct trash_req req = {.ctx = world_ctx(&w), .op = TRASH_RESTORE, .replace = true, .dir = o->file.dir, .to = o->file.dir,
+                            .name = wire_str_of(o->file.name)};
+    uint64_t e[2];
+
+    if (s && draw(2)) {
+        req.version = view_ino(s->slot, o->file.ino);
+        req.version_dir = view_ino(s->slot, o->file.dir);
+    } else if (any_in_trash(e)) {
+        req.dir = e[0];
+        req.id = e[1];
+    }
+    return world_apply(&w, MSG_TRASH, &trash_req_schema, &req);
+}
+
 static int drop_entry(const struct operands *o TC_UNUSED)
 {
     uint64_t e[2];
@@ -230,6 +256,7 @@ static const struct operation {
     OPERATION(delete_file, 5),    OPERATION(delete_directory, 3), OPERATION(delete_tree, 1),    OPERATION(clone_tree, 1),
     OPERATION(restore_entry, 1),  OPERATION(drop_entry, 2),       OPERATION(expire_entry, 2),   OPERATION(reap_orphans, 5),
     OPERATION(set_class, 1),      OPERATION(set_versioning, 1),   OPERATION(toggle_snapshot, 3), OPERATION(sweep_snapshot, 3),
+    OPERATION(clone_into_file, 2), OPERATION(restore_in_place, 2),
 };
 
 static const struct operation *any_operation(void)

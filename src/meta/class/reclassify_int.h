@@ -52,10 +52,10 @@ static inline uint64_t unstriped_max(const struct fsm *f)
     return f->tiny_stripes ? 0 : UNSTRIPED_MAX;
 }
 
-/* Whether @in may have blocks of its own that are worth a stripe. */
+/* Whether @in may have blocks of its own that are worth a stripe. Those from before it became a clone have a truncation record. */
 static inline bool may_be_striped(const struct fsm *f, const struct inode *in)
 {
-    return S_ISREG(in->mode) && inode_reach(in) > unstriped_max(f) && !clone_unmodified(f, in);
+    return S_ISREG(in->mode) && inode_reach(in) > unstriped_max(f) && (!clone_unmodified(f, in) || in->n_horizon);
 }
 
 /* ---- fsm_class_dirs.c ---- */
