@@ -11,7 +11,7 @@ import re
 import sys
 
 COLUMNS_MAX = 120  # of a line that can be wrapped: not of tables and code
-MANUAL_WORDS_MAX = 44_000  # of the guide and the reference together, so that people can read all of both
+PAGE_WORDS_MAX = 2_200  # of each page of the guide, which should have about 2,000
 RELEASE_LINES_MAX = 90  # of the newest entry in the changelog, which becomes the release notes: two screens
 
 LINK = re.compile(r'\[([^][]*)\]\(([^()\s]+)\)')
@@ -73,12 +73,11 @@ def check_names(path: str, lines: list[str], named: re.Pattern[str] = PAGE_NAMED
 
 
 def check_length() -> list[str]:
-    """Counts the words of the guide and the reference together, as `wc -w` does, but without comments."""
-    pages = [path for part in ('guide', 'reference') for path in glob.glob(f'docs/{part}/**/*.md', recursive=True)]
-    words = sum(len(COMMENT.sub('', line).split()) for path in pages for line in read(path))
-    if words <= MANUAL_WORDS_MAX:
-        return []
-    return [f'docs/guide, docs/reference: {words} words, more than {MANUAL_WORDS_MAX}; remove repetition or move details to docs/internals']
+    """Counts the words of each page of the guide, as `wc -w` does, but without comments."""
+    pages = sorted(glob.glob('docs/guide/**/*.md', recursive=True))
+    words = {path: sum(len(COMMENT.sub('', line).split()) for line in read(path)) for path in pages}
+    return [f'{path}: {n} words, more than {PAGE_WORDS_MAX}; remove a subject or give it a page of its own'
+            for path, n in words.items() if n > PAGE_WORDS_MAX]
 
 
 def check_changelog() -> list[str]:
