@@ -42,6 +42,7 @@ common_sources = files(
   'config/failure.c',
   'config/reachability.c',
   'config/supervisor.c',
+  'env/atomic_file.c',
   'env/block_device.c',
   'env/takeover_memory.c',
   'env/mountinfo.c',

@@ -35,7 +35,7 @@ def sites_in_source():
                     continue
                 if function == 'kv_destroy_rocks': # for tests
                     continue
-                call = re.search(r'\b(vfs_sync(?:_dir)?\(.*?\))(?:;| <| =| :|\))', line)
+                call = re.search(r'\b(vfs_sync(?:_dir)?(?:_fd)?\(.*?\))(?:;| <| =| :|\))', line)
                 if call:
                     yield '%s:%s:%s' % (name, function, call.group(1))
 

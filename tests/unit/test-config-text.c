@@ -1,17 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tests automatic edits of the configuration file. Metadata servers are added, moved and removed, while the text that people wrote is
- * preserved and no concurrent change is lost.
+ * preserved and no concurrent change is lost. The atomic replacement that this relies on keeps permissions and leaves nothing behind.
  */
 #include <check.h>
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <grp.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "common/base/log.h"
 #include "common/config/config_updater.h"
+#include "common/env/atomic_file.h"
 #include "common/env/os_env.h"
+#include "common/env/vfs_tree.h"
 
 static const char conf[] = CONFIG_MANAGED_MARK
                            " init.\n[cluster]\nname = office\n\n[meta.1]\nendpoint = tcp://10.0.0.1:7101\ndata = /d/meta-1\n"
@@ -99,6 +109,163 @@ START_TEST(one_at_a_time)
 }
 END_TEST
 
+/* ---- atomic replacement: each case runs in an empty working directory ---- */
+
+#define PUT(name, text, ...) atomic_file_write(AT_FDCWD, name, text, strlen(text), (struct atomic_file_options){__VA_ARGS__})
+#define ACL "system.posix_acl_access"
+
+/* user::rw-, user:4244:r--, group::---, mask::r--, other::--- */
+static const uint8_t acl[] = {2, 0, 0, 0, 1, 0, 6, 0, 255, 255, 255, 255, 2, 0, 4, 0, 0x94, 0x10, 0, 0, 4, 0, 0, 0, 255, 255, 255, 255,
+                              16, 0, 4, 0, 255, 255, 255, 255, 32, 0, 0, 0, 255, 255, 255, 255};
+
+static void enter(void)
+{
+    ck_assert(mkdir(path, 0755) == 0 && chdir(path) == 0);
+}
+
+static void leave(void)
+{
+    ck_assert(seteuid(getuid()) == 0 && chdir("/") == 0);
+    ck_assert_int_eq(vfs_tree_remove(vfs_posix(), path), 0);
+}
+
+static void expect_file(const char *name, const char *text, mode_t mode)
+{
+    char *now = config_text_read(name);
+    struct stat st;
+
+    ck_assert_pstr_eq(now, text);
+    ck_assert_int_eq(lstat(name, &st), 0);
+    ck_assert_uint_eq(st.st_mode, S_IFREG | mode);
+    free(now);
+}
+
+static void expect_owner(const char *name, uid_t uid, gid_t gid)
+{
+    struct stat st;
+
+    ck_assert(stat(name, &st) == 0 && st.st_uid == uid && st.st_gid == gid);
+}
+
+static int count_entries(void)
+{
+    DIR *d = opendir(".");
+    int n = -2;
+
+    while (readdir(d))
+        n++;
+    closedir(d);
+    return n;
+}
+
+START_TEST(keeps_the_mode)
+{
+    mode_t mask = umask(077);
+
+    ck_assert_int_eq(PUT("f", "a", .mode = 0644), 0);
+    umask(mask);
+    ck_assert_int_eq(PUT("f", "b"), 0);
+    expect_file("f", "b", 0644);
+    ck_assert_int_eq(PUT("f", "c", .exclusive = true), -EEXIST);
+    expect_file("f", "b", 0644);
+    ck_assert_int_eq(PUT("f", "d", .secret = true), 0);
+    expect_file("f", "d", 0600);
+    ck_assert(chmod("f", 0440) == 0 && PUT("f", "e", .secret = true) == 0);
+    expect_file("f", "e", 0440);
+    ck_assert(mkfifo("pipe", 0600) == 0 && PUT("pipe", "a") == -EINVAL && PUT(".", "a") == -EISDIR && PUT("no/f", "a") == -ENOENT);
+    ck_assert_int_eq(count_entries(), 2);
+    ck_assert_int_eq(unlink("pipe"), 0);
+}
+END_TEST
+
+START_TEST(keeps_links)
+{
+    ck_assert(mkdir("d", 0700) == 0 && symlink("d/second", "first") == 0 && symlink("../f", "d/second") == 0);
+    ck_assert(PUT("first", "a", .exclusive = true) == 0 && PUT("first", "b") == 0);
+    expect_file("f", "b", 0600);
+    ck_assert_int_eq(PUT("first", "c", .no_follow = true), 0);
+    expect_file("f", "b", 0600);
+    expect_file("first", "c", 0600);
+    ck_assert(symlink("loop", "loop") == 0 && PUT("loop", "a") == -ELOOP);
+    ck_assert(unlink("loop") == 0 && unlink("d/second") == 0);
+}
+END_TEST
+
+START_TEST(keeps_the_acl)
+{
+    uint8_t now[sizeof acl];
+
+    ck_assert(PUT("with", "a") == 0 && PUT("without", "a", .mode = 0640) == 0);
+    if (setxattr("with", ACL, acl, sizeof acl, 0) < 0) {
+        ck_assert_int_eq(errno, EOPNOTSUPP);
+        return;
+    }
+    ck_assert_int_eq(PUT("with", "b", .secret = true), 0);
+    ck_assert(getxattr("with", ACL, now, sizeof now) == sizeof acl && memcmp(now, acl, sizeof acl) == 0);
+    ck_assert(setxattr(".", "system.posix_acl_default", acl, sizeof acl, 0) == 0 && PUT("without", "b") == 0);
+    ck_assert(getxattr("without", ACL, now, sizeof now) < 0 && errno == ENODATA);
+    expect_file("without", "b", 0640);
+}
+END_TEST
+
+START_TEST(keeps_the_owner)
+{
+    ck_assert(PUT("theirs", "a", .mode = 0660) == 0 && chown("theirs", 4242, 4243) == 0 && PUT("theirs", "b") == 0);
+    expect_owner("theirs", 4242, 4243);
+    ck_assert(PUT("roots", "a", .mode = 0660, .group = 4243) == 0 && PUT("other", "a", .mode = 0664, .group = 4245) == 0);
+
+    /* A member of the group cannot give files away. Root does not need to own a file, but the others would be locked out. */
+    ck_assert(chmod(".", 0777) == 0 && setgroups(1, &(gid_t){4243}) == 0 && seteuid(4244) == 0);
+    ck_assert(PUT("theirs", "c") == -EPERM && PUT("other", "c") == -EPERM && PUT("roots", "c") == 0);
+    expect_file("theirs", "b", 0660);
+    expect_owner("roots", 4244, 4243);
+    ck_assert_int_eq(PUT("new", "a", .mode = 0640, .group = 4245), 0);
+    expect_file("new", "a", 0600);
+    ck_assert_int_eq(count_entries(), 4);
+    ck_assert(mkdir("drop", 0300) == 0 && PUT("drop/f", "a") == 0);
+}
+END_TEST
+
+START_TEST(distrusts_shared_directories)
+{
+    ck_assert(chmod(".", 01777) == 0 && PUT("mine", "a") == 0 && PUT("file", "", .mode = 0660) == 0 && symlink("mine", "link") == 0);
+    ck_assert(chown("file", 4242, 4242) == 0 && lchown("link", 4242, 4242) == 0);
+    ck_assert(PUT("file", "b") == 0 && PUT("link", "b") == 0);
+    expect_owner("file", 0, getegid());
+    expect_file("file", "b", 0600);
+    expect_file("mine", "a", 0600);
+}
+END_TEST
+
+START_TEST(leaves_nothing_behind)
+{
+    struct atomic_file f;
+    struct rlimit limit;
+    int r;
+
+    ck_assert_int_eq(PUT("f", "a"), 0);
+    ck_assert(getrlimit(RLIMIT_FSIZE, &limit) == 0 && signal(SIGXFSZ, SIG_IGN) != SIG_ERR);
+    r = setrlimit(RLIMIT_FSIZE, &(struct rlimit){3, limit.rlim_max}) == 0 ? PUT("f", "a short write") : 0;
+    if (setrlimit(RLIMIT_FSIZE, &limit) < 0) /* Check's assertions write to a file. */
+        abort();
+    ck_assert_int_eq(r, -EFBIG);
+    expect_file("f", "a", 0600);
+    ck_assert_int_eq(count_entries(), 1);
+
+    if (fork() == 0)
+        _exit(atomic_file_begin(&f, AT_FDCWD, "f", (struct atomic_file_options){}));
+    ck_assert(wait(&r) > 0 && r == 0 && count_entries() == 2);
+    ck_assert(PUT("f", "b") == 0 && count_entries() == 1);
+
+    /* The temporary file of a writer that is still alive stays. */
+    ck_assert(atomic_file_begin(&f, AT_FDCWD, "f", (struct atomic_file_options){}) == 0 && write(f.fd, "slow", 4) == 4);
+    ck_assert_int_eq(PUT("f", "c"), 0);
+    expect_file("f", "c", 0600);
+    ck_assert(atomic_file_commit(&f) == 0 && count_entries() == 1);
+    expect_file("f", "slow", 0600);
+}
+END_TEST
+
 /* ---- a daemon's part ---- */
 
 struct daemon {
@@ -149,7 +316,7 @@ END_TEST
 int main(void)
 {
     Suite *s = suite_create("config-text");
-    TCase *t = tcase_create("all");
+    TCase *t = tcase_create("all"), *atomic = tcase_create("atomic");
     SRunner *sr;
 
     log_setup(LOG_LEVEL_ERR, STDERR_FILENO);
@@ -161,6 +328,17 @@ int main(void)
     tcase_add_test(t, one_at_a_time);
     tcase_add_test(t, kept_as_the_group_is);
     suite_add_tcase(s, t);
+    tcase_add_checked_fixture(atomic, enter, leave);
+    tcase_set_timeout(atomic, 120);
+    tcase_add_test(atomic, keeps_the_mode);
+    tcase_add_test(atomic, keeps_links);
+    tcase_add_test(atomic, keeps_the_acl);
+    tcase_add_test(atomic, leaves_nothing_behind);
+    if (geteuid() == 0) {
+        tcase_add_test(atomic, keeps_the_owner);
+        tcase_add_test(atomic, distrusts_shared_directories);
+    }
+    suite_add_tcase(s, atomic);
     sr = srunner_create(s);
     srunner_run_all(sr, CK_ENV);
     srunner_free(sr);

@@ -11,6 +11,7 @@
 
 #include "cli/tercet.h"
 #include "common/auth/own_key.h"
+#include "common/env/atomic_file.h"
 #include "common/store/dump_file.h"
 
 #define PIECE_MS 10000
@@ -152,9 +153,9 @@ int meta_dump(struct context *c)
     const struct cli *cli = c->cli;
     const char *file = cli->n_args ? cli->args[0] : NULL;
     struct out o = {.fd = STDOUT_FILENO};
+    struct atomic_file dump;
     struct stat st;
-    char *tmp;
-    int status;
+    int status, r;
 
     if (!file || strcmp(file, "-") == 0) {
         if (isatty(STDOUT_FILENO))
@@ -164,16 +165,15 @@ int meta_dump(struct context *c)
     }
     if (stat(file, &st) == 0 && !S_ISREG(st.st_mode))
         return dump_into(c, file);
-    tmp = cli_keep(tc_asprintf("%s.tmp", file));
-    o.own = true;
-    o.fd = open(tmp, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (o.fd < 0)
-        return cli_fail_on(cli, tmp, errno);
-    status = dump_to(c, &o, tmp);
-    if (status == 0 && (fsync(o.fd) < 0 || rename(tmp, file) < 0))
-        status = cli_fail_on(cli, file, errno);
-    if (status != 0)
-        (void)unlink(tmp);
-    close(o.fd);
-    return status;
+    r = atomic_file_begin(&dump, AT_FDCWD, file, (struct atomic_file_options){.secret = true});
+    if (r < 0)
+        return cli_fail_on(cli, file, r);
+    o = (struct out){.fd = dump.fd, .own = true};
+    status = dump_to(c, &o, file);
+    if (status != 0) {
+        atomic_file_abort(&dump);
+        return status;
+    }
+    r = atomic_file_commit(&dump);
+    return r < 0 ? cli_fail_on(cli, file, r) : 0;
 }

@@ -15,6 +15,7 @@
 
 #include "cli/cluster/recover.h"
 #include "common/config/daemon.h"
+#include "common/env/atomic_file.h"
 
 void recover_add_holders(json_t *report, struct holder_losses holders)
 {
@@ -47,33 +48,36 @@ static bool keep_earlier(const char *dir, const char *path)
     return rename(path, cli_keep(tc_asprintf("%s/recovery-%lld.json", dir, (long long)st.st_mtime))) == 0;
 }
 
-/* Only its owner may read it, because it names files that other users may not be allowed to see. */
-static bool write_synced(const char *path, const json_t *report)
+/* Other users must not read it, because it names files that they may not be allowed to see. */
+static int save(const char *dir, const char *path, const json_t *report)
 {
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-    FILE *f = fd < 0 ? NULL : fdopen(fd, "w");
-    bool written = f && json_dumpf(report, f, JSON_INDENT(1)) == 0 && fputc('\n', f) != EOF && fflush(f) == 0 && fsync(fd) == 0;
+    struct atomic_file f;
+    int r = atomic_file_begin(&f, AT_FDCWD, path, (struct atomic_file_options){.secret = true, .no_follow = true});
+    FILE *out;
+    bool written;
 
-    if (f)
-        return fclose(f) == 0 && written;
-    if (fd >= 0)
-        (void)close(fd);
-    return false;
+    if (r < 0)
+        return r;
+    out = fdopen(dup(f.fd), "w");
+    written = out && json_dumpf(report, out, JSON_INDENT(1)) == 0 && fputc('\n', out) != EOF;
+    if (out && fclose(out) == 0 && written && keep_earlier(dir, path))
+        return atomic_file_commit(&f);
+    r = -errno;
+    atomic_file_abort(&f);
+    return r < 0 ? r : -EINVAL;
 }
 
 int recover_report_save(const struct cli *cli, const char *dir, const json_t *report)
 {
-    const char *path = path_in(dir), *temporary = cli_keep(tc_asprintf("%s.new", path));
+    const char *path = path_in(dir);
     char why[600];
-    int status = daemon_make_parents(path, why, sizeof why) < 0 ? cli_failed(cli, "%s", why) : 0;
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int r = daemon_make_parents(path, why, sizeof why);
 
-    if (status == 0 && (fd < 0 || !write_synced(temporary, report) || !keep_earlier(dir, path) || rename(temporary, path) < 0 || fsync(fd)))
-        status = cli_fail(cli, failure_of(errno), "cannot write %s: %s. Fix that, then run this command again", cli_quote(path),
-                          strerror(errno));
-    if (fd >= 0)
-        (void)close(fd);
-    return status;
+    if (r < 0)
+        return cli_fail(cli, failure_of(r), "%s", why);
+    r = save(dir, path, report);
+    return r < 0 ? cli_fail(cli, failure_of(r), "cannot write %s: %s. Fix that, then run this command again", cli_quote(path),
+                            strerror(-r)) : 0;
 }
 
 /* ---- as text ---- */

@@ -7,6 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/env/atomic_file.h"
+
 static char message[2048];
 static enum failure failure;
 static const struct cli *notes_cli;
@@ -88,14 +90,8 @@ int sync_at(int dir, const char *name)
 
 int file_replace(int dir, const char *name, const void *data, size_t n)
 {
-    char *temporary = tc_asprintf("%s.new", name);
-    int fd = openat(dir, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600), r = 0;
-
-    if (fd < 0 || write_at(fd, data, n, 0) < 0 || fsync(fd) < 0 || renameat(dir, temporary, dir, name) < 0 || sync_at(dir, ".") < 0)
-        r = mirror_fail_errno("cannot write %s", name);
-    close_fd(&fd);
-    free(temporary);
-    return r;
+    errno = -atomic_file_write(dir, name, data, n, (struct atomic_file_options){.no_follow = true});
+    return errno ? mirror_fail_errno("cannot write %s", name) : 0;
 }
 
 int json_save(int dir, const char *name, json_t *doc)

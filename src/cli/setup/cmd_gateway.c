@@ -21,6 +21,7 @@
 #include "cli/tercet.h"
 #include "cli/terminal.h"
 #include "common/base/input.h"
+#include "common/env/atomic_file.h"
 #include "gateway/auth/session.h"
 
 #define GATEWAY_GROUP "tercet-gateway" /* the group that the gateway's systemd unit runs as */
@@ -100,45 +101,40 @@ static int lock(struct gateway_cmd *c)
     return 0;
 }
 
-/* Keeps the owner and mode of an existing file. A new one is readable only by its owner and the gateway's group. */
-static void set_owner(const struct gateway_cmd *c, int fd)
-{
-    const struct group *g = c->exists ? NULL : getgrnam(GATEWAY_GROUP);
-    bool given = c->exists ? fchown(fd, c->st.st_uid, c->st.st_gid) == 0 : g && fchown(fd, (uid_t)-1, g->gr_gid) == 0;
-
-    (void)fchmod(fd, c->exists ? c->st.st_mode & 0777 : given ? 0640 : 0600);
-}
-
-/* Rewrites the file atomically, replacing the user's line with @line or appending it. NULL deletes it. Returns 0 or an exit status. */
+/*
+ * Rewrites the file, replacing the user's line with @line or appending it. NULL deletes it. A new file is readable only by its owner and
+ * the gateway's group. Returns 0 or an exit status.
+ */
 static int store(struct gateway_cmd *c, const char *line)
 {
-    const char *path = cli_keep(tc_asprintf("%s.%d", c->path, (int)getpid()));
-    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600), status;
-    FILE *f = fd < 0 ? NULL : fdopen(fd, "w");
-    bool good = f != NULL, encoded;
+    const struct group *g = getgrnam(GATEWAY_GROUP);
+    const struct atomic_file_options options = {.mode = g ? 0640 : 0600, .group = g ? g->gr_gid : 0};
+    char *text;
+    size_t size;
+    FILE *f = open_memstream(&text, &size);
+    int r;
 
-    for (size_t at = input_bom(c->text, c->len), next; good && at < c->len; at += next) {
+    ASSERT(f);
+    for (size_t at = input_bom(c->text, c->len), next; at < c->len; at += next) {
         const char *s = c->text + at;
         size_t n = users_line(s, c->len - at, &next);
-        bool its = users_line_is_for(s, n, c->name, &encoded);
+        bool encoded, its = users_line_is_for(s, n, c->name, &encoded);
 
-        if (!its)
-            good = fwrite(s, 1, n, f) == n && fputc('\n', f) != EOF;
-        else if (line)
-            good = fprintf(f, "%s\n", line) > 0;
-        line = its ? NULL : line;
+        if (!its) {
+            fwrite(s, 1, n, f);
+            fputc('\n', f);
+        } else if (line) {
+            fprintf(f, "%s\n", TAKE(line));
+        }
     }
-    if (good && line)
-        good = fprintf(f, "%s\n", line) > 0;
-    if (f)
-        set_owner(c, fd);
-    good = good && fflush(f) == 0 && fsync(fd) == 0 && rename(path, c->path) == 0 && fsync(c->lock) == 0;
-    status = good ? 0 : cli_fail(c->cli, failure_of(errno), "cannot write %s: %s", path, strerror(errno));
-    if (f)
-        (void)fclose(f);
-    if (!good && fd >= 0)
-        (void)unlink(path);
-    return status;
+    if (line)
+        fprintf(f, "%s\n", line);
+    r = ferror(f) | fclose(f);
+    ASSERT(r == 0);
+    r = atomic_file_write(AT_FDCWD, c->users, text, size, options);
+    explicit_bzero(text, size);
+    free(text);
+    return r < 0 ? cli_fail(c->cli, failure_of(r), "cannot write %s: %s", cli_quote(c->path), strerror(-r)) : 0;
 }
 
 /* Whether the user has only an invalid line that may have been meant to limit an S3 key. Replacing it would silently lift the limit. */

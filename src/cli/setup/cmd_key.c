@@ -11,7 +11,6 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
-#include <libgen.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -20,6 +19,7 @@
 
 #include "admin/keys.h"
 #include "common/auth/own_key.h"
+#include "common/env/atomic_file.h"
 
 static const char *const plaintexts[] = {"everywhere", "loopback", "never"};
 
@@ -33,22 +33,9 @@ static struct {
 /* The file is made durable, because `tercet format` may follow at once, and the cluster then depends on this very secret. */
 int key_write(const struct cli *cli, const char *path, const char *text, bool anew)
 {
-    const char *fresh = cli_keep(tc_asprintf("%s.new", path));
-    int fd, r = 0;
+    int r = atomic_file_write(AT_FDCWD, path, text, strlen(text), (struct atomic_file_options){.secret = true, .exclusive = !anew});
 
-    (void)unlink(fresh); /* left by an interrupted run */
-    fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0 || write(fd, text, strlen(text)) != (ssize_t)strlen(text) || fsync(fd) < 0)
-        r = cli_fail(cli, failure_of(errno), "cannot write %s: %s", cli_quote(fresh), strerror(errno));
-    if (fd >= 0)
-        (void)close(fd);
-    if (r == 0 && (anew ? rename(fresh, path) : link(fresh, path)) < 0) /* A link cannot replace a file that has just appeared. */
-        r = cli_fail(cli, failure_of(errno), "cannot write %s: %s", cli_quote(path), strerror(errno));
-    (void)unlink(fresh);
-    if (r != 0)
-        return r;
-    r = vfs_sync_dir(vfs_posix(), dirname(cli_keep(tc_strdup(path))));
-    return r < 0 ? cli_fail(cli, failure_of(r), "cannot sync the directory of %s: %s", cli_quote(path), tc_strerror(r)) : 0;
+    return r < 0 ? cli_fail(cli, failure_of(r), "cannot write %s: %s", cli_quote(path), strerror(-r)) : 0;
 }
 
 /* Creates the first secret, adds one that is distributed before it is used (--beside), or replaces all of them (--replace). */

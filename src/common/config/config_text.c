@@ -1,20 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements config_text.h. A file is replaced by renaming a temporary file over it, under a lock on its directory. */
+/* Implements config_text.h. A file is compared and replaced under a lock on its directory. */
 #include "common/config/config_text.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/file.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/error.h"
 #include "common/base/input.h"
 #include "common/config/config_value.h"
 #include "common/config/daemon.h"
+#include "common/env/atomic_file.h"
 #include "common/env/resolver.h"
-#include "common/env/vfs_tree.h"
 
 #define FILE_MAX (1 << 20)
 
@@ -49,33 +50,15 @@ static bool still(const char *path, const char *was)
     char *now = config_text_read(path);
     bool same = now && was ? strcmp(now, was) == 0 : !now && !was;
 
+    if (now)
+        explicit_bzero(now, strlen(now)); /* It may be a key. */
     free(now);
     return same;
 }
 
-static int write_over(const char *dir, const char *path, const char *text)
+static int replace(const char *path, const char *was, const char *text, struct atomic_file_options options, char *why, size_t why_size)
 {
-    struct stat st = {.st_mode = 0644, .st_uid = geteuid(), .st_gid = getegid()};
-    char *tmp = tc_asprintf("%s.new", path);
-    int r, fd;
-
-    (void)unlink(tmp);
-    fd = open(tmp, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600); /* It may hold a key, so it is private until it gets the old mode. */
-    if (fd < 0 || close(fd) < 0 || (stat(path, &st) < 0 && errno != ENOENT))
-        r = tc_error_from_errno(errno);
-    else
-        r = vfs_write_text(vfs_posix(), dir, strrchr(tmp, '/') ? strrchr(tmp, '/') + 1 : tmp, text);
-    if (r == 0 && (chown(tmp, st.st_uid, st.st_gid) < 0 || chmod(tmp, st.st_mode & 07777) < 0 || rename(tmp, path) < 0))
-        r = tc_error_from_errno(errno);
-    if (r < 0)
-        (void)unlink(tmp);
-    free(tmp);
-    return r < 0 ? r : vfs_sync_dir(vfs_posix(), dir);
-}
-
-int config_text_replace(const char *path, const char *was, const char *text, char *why, size_t why_size)
-{
-    char *real = realpath(path, NULL); /* For a symbolic link, the target is replaced. */
+    char *real = realpath(path, NULL); /* All names of the file must lead to the same lock. */
     const char *to = real ? real : path;
     char *dir = dir_of(to);
     int r = daemon_make_parents(to, why, why_size), lock;
@@ -83,19 +66,30 @@ int config_text_replace(const char *path, const char *was, const char *text, cha
     if (r == 0) { /* The lock makes the comparison and the replacement one step. */
         lock = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
         if (lock < 0 || flock(lock, LOCK_EX) < 0)
-            r = tc_error_from_errno(errno);
+            r = -errno;
         else
-            r = still(to, was) ? write_over(dir, to, text) : -TC_E_AGAIN;
+            r = still(to, was) ? atomic_file_write(AT_FDCWD, path, text, strlen(text), options) : -EAGAIN;
         if (lock >= 0)
             (void)close(lock);
-        if (r == -TC_E_AGAIN)
+        if (r == -EAGAIN)
             snprintf(why, why_size, "%s was modified by another process at the same time", to);
         else if (r < 0)
-            snprintf(why, why_size, "cannot write %s: %s", to, tc_strerror(r));
+            snprintf(why, why_size, "cannot write %s: %s", to, strerror(-r));
+        r = r < 0 ? tc_error_from_errno(-r) : 0;
     }
     free(dir);
     free(real);
     return r;
+}
+
+int config_text_replace(const char *path, const char *was, const char *text, char *why, size_t why_size)
+{
+    return replace(path, was, text, (struct atomic_file_options){.mode = 0644}, why, why_size);
+}
+
+int config_text_replace_secret(const char *path, const char *was, const char *text, char *why, size_t why_size)
+{
+    return replace(path, was, text, (struct atomic_file_options){.secret = true, .exclusive = !was}, why, why_size);
 }
 
 int config_text_commit(const char *path, const char *was, const char *text, char *why, size_t why_size)

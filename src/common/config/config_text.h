@@ -25,8 +25,9 @@ char *config_text_read(const char *path);
  * contains @was, or does not exist if @was is NULL. Returns AGAIN if it has changed. @why describes any error.
  */
 TC_MUST_CHECK int config_text_replace(const char *path, const char *was, const char *text, char *why, size_t why_size);
-
-/* The same, but returns CONFIG without writing anything if @text is not a valid configuration. */
+/* The same for a file that other users must not read. */
+TC_MUST_CHECK int config_text_replace_secret(const char *path, const char *was, const char *text, char *why, size_t why_size);
+/* Like config_text_replace(), but returns CONFIG without writing anything if @text is not a valid configuration. */
 TC_MUST_CHECK int config_text_commit(const char *path, const char *was, const char *text, char *why, size_t why_size);
 
 /* The beginning of the file that `tercet @command` writes. The caller frees it. */

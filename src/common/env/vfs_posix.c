@@ -25,6 +25,7 @@
 #include "common/env/block_device.h"
 #include "common/env/page_cache.h"
 #include "common/env/vfs.h"
+#include "common/env/vfs_fd.h"
 
 #define PWRITEV_BATCH 64 /* iovecs per system call */
 #define CACHED_PAGES_MAX 512
@@ -258,6 +259,22 @@ static int posix_sync_dir(struct vfs *v TC_UNUSED, const char *path)
         return last_error();
     if (fsync(fd) < 0)
         r = last_error();
+    (void)close(fd);
+    return r;
+}
+
+int (vfs_sync_fd)(int fd)
+{
+    return fsync(fd) < 0 ? -errno : 0;
+}
+
+int (vfs_sync_dir_fd)(int dir, int file)
+{
+    int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), r;
+
+    if (fd < 0) /* The caller may be allowed to write to the directory, but not to read it. */
+        return syncfs(file) < 0 ? -errno : 0;
+    r = fsync(fd) < 0 && errno != EINVAL ? -errno : 0; /* EINVAL: the filesystem has no such operation. */
     (void)close(fd);
     return r;
 }
