@@ -119,6 +119,7 @@ cli_sources = files(
   'setup/cmd_set_address.c',
   'setup/join_plan.c',
   'setup/join_replace.c',
+  'setup/key_install.c',
   'setup/key_rotate.c',
   'setup/node_fast.c',
   'setup/rebuild_host.c',

@@ -38,9 +38,6 @@ int meta_recover(const struct context *c, bool sure, enum placement placement);
 /* The same for `tercet recover`, which has made the checks, shown the plan and stopped the server. */
 int meta_recover_stopped(const struct context *c, const struct config_node *node);
 
-/* cmd_key.c: a key file, which only its owner can read. @anew: it may be there already. 0, or an exit status: what is wrong is said. */
-int key_write(const struct cli *cli, const char *path, const char *text, bool anew);
-
 /* cmd_trash.c: "7d", "off" as seconds. Returns 0, or an exit status after printing the reason. */
 #define TRASH_DEFAULT 86400u /* of new filesystems */
 TC_MUST_CHECK int trash_keep_read(const struct cli *cli, const char *text, uint64_t *ret_seconds);

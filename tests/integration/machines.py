@@ -46,13 +46,16 @@ if os.fork():
     os._exit(0)
 while True:
     with server.accept()[0] as peer:
-        done = subprocess.run(peer.makefile().readline(), shell=True, stdout=subprocess.PIPE)
+        command, _, given = peer.makefile('rb').read().partition(b'\\n')
+        done = subprocess.run(command, shell=True, input=given, stdout=subprocess.PIPE)
         peer.sendall(bytes([done.returncode]) + done.stdout)
 ''',
     'ssh': '''#!/usr/bin/python3
 import socket, sys
+given = b'' if sys.stdin.isatty() else sys.stdin.buffer.read()
 peer = socket.create_connection((sys.argv[1], 22))
-peer.sendall(' '.join(sys.argv[2:]).encode() + b'\\n')
+peer.sendall(' '.join(sys.argv[2:]).encode() + b'\\n' + given)
+peer.shutdown(socket.SHUT_WR)
 reply = peer.makefile('rb').read()
 sys.stdout.buffer.write(reply[1:])
 sys.exit(reply[0])

@@ -54,8 +54,8 @@ static int change_failed(const struct context *c, int err)
         if (own_key()->n == 0)
             return CLI_FAILED; /* main() says where a key was expected */
         own_key_refused("");
-        return cli_fail(c->cli, FAIL_KEY, "changing a quota requires an admin key, and %s is not one. On a server, run 'tercet key add "
-                        "NAME --admin > admin.key', copy that file here and add --key=admin.key", cli_quote(own_key_path()));
+        return cli_fail(c->cli, FAIL_KEY, "changing a quota requires an admin key, and %s is not one. Run `ssh SERVER tercet key add "
+                        "NAME --admin | tercet key install --key=admin.key`, and add --key=admin.key", cli_quote(own_key_path()));
     default:
         return usage_failed(c, c->cli->args[0], err);
     }

@@ -179,12 +179,7 @@ static void tell_next(const struct init *i)
     bool keys = own_key()->n > 0;
 
     if (i->copies > 1) {
-        printf("%" PRIu64 " more server%s needed before files can be written. On %s, run:\n",
-               i->copies - 1, i->copies == 2 ? " is" : "s are",
-               i->copies == 2 ? "it" : "each");
-        if (keys)
-            printf("    mkdir -p /etc/tercet; scp -p %s:%s /etc/tercet/\n", i->own, own_key_path());
-        printf("    tercet join %s DIR%s\n", i->own, i->zone ? " --zone=NAME" : "");
+        setup_print_servers(i->copies - 1, i->own, i->zone);
         return;
     }
     printf("The cluster is ready, with 1 replica (no redundancy).%s", keys ? "\n" : " On each client, run:\n");

@@ -318,10 +318,7 @@ static void tell_text(const struct join *j, uint64_t missing, const struct toler
         printf("Join %zu more server%s with --metadata to tolerate the failure of any two metadata servers.\n",
                SETUP_META_SERVERS_MAX - members, plural(SETUP_META_SERVERS_MAX - members));
     if (missing)
-        printf("%" PRIu64 " more server%s needed before files can be written. On %s%s, run:\n"
-               "    tercet join %s DIR%s\n", missing,
-               missing == 1 ? " is" : "s are", missing == 1 ? "it" : "each", own_key()->n > 0 ? ", after copying the key file to it" : "",
-               j->host, j->zone_option ? " --zone=NAME" : "");
+        setup_print_servers(missing, j->host, j->zone_option);
     else if (verdict->level == TOLERANCE_ONE_MACHINE && j->replace)
         printf("%s any one server can fail without interrupting the filesystem.\n",
                down ? "Redundancy is still reduced, but" : "Redundancy is restored:");

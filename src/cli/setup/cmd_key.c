@@ -2,24 +2,21 @@
 /*
  * tercet key: creates or replaces the file with the cluster key, which all servers share. Through the metadata leader, it also adds, lists,
  * renews and revokes the keys of clients, which may be read-only, administrative, or limited to some addresses or one directory, and sets
- * where unauthenticated connections are accepted (docs/guide/security.md). The subcommand rotate is in key_rotate.c. key_write(), which
- * writes a key file durably, is also used by the setup commands.
+ * where unauthenticated connections are accepted (docs/guide/security.md). The subcommands install and rotate have files of their own.
  *
  * When a client key is issued, standard output has only the key file, so that it can be piped. Messages go to standard error.
  */
 #include "cli/setup/key.h"
 
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <sodium.h>
 
 #include "admin/keys.h"
+#include "cli/setup/setup.h"
 #include "common/auth/own_key.h"
-#include "common/env/atomic_file.h"
 
 static const char *const plaintexts[] = {"everywhere", "loopback", "never"};
 
@@ -28,15 +25,7 @@ static struct {
     bool read_only, admin, governance, replace, beside, finish, force;
 } given;
 
-/* ---- creating the cluster key ---- */
-
-/* The file is made durable, because `tercet format` may follow at once, and the cluster then depends on this very secret. */
-int key_write(const struct cli *cli, const char *path, const char *text, bool anew)
-{
-    int r = atomic_file_write(AT_FDCWD, path, text, strlen(text), (struct atomic_file_options){.secret = true, .exclusive = !anew});
-
-    return r < 0 ? cli_fail(cli, failure_of(r), "cannot write %s: %s", cli_quote(path), strerror(-r)) : 0;
-}
+/* ---- this host's key file ---- */
 
 /* Creates the first secret, adds one that is distributed before it is used (--beside), or replaces all of them (--replace). */
 static int make_secret(struct context *c, const char *path)
@@ -65,46 +54,73 @@ static int make_secret(struct context *c, const char *path)
     k.lines[k.n - 1] = (struct keyfile_line){.server = true, .secret = number};
     randombytes_buf(k.lines[k.n - 1].value, ENV_KEY_BYTES);
     keyfile_format_secrets(&k, text);
-    if (strcmp(path, KEYFILE_PATH) == 0)
-        (void)mkdir("/etc/tercet", 0755); /* A failure is reported when the file is written. */
     status = key_write(c->cli, path, text, r == 0);
     sodium_memzero(text, sizeof text);
     keyfile_wipe(&k);
     if (status)
         return status;
     if (given.replace)
-        printf("Replaced the cluster key in %s. Copy the file to every server that you still trust, then renew each client key:\n",
+        printf("Replaced the cluster key in %s. Install it on every server that you still trust, then renew each client key:\n",
                cli_quote(path));
     else if (given.beside)
-        printf("Added another secret to %s. Copy the file to every server before you move the new line to the top:\n", cli_quote(path));
+        printf("Added another secret to %s. Install the file on every server before you move the new line to the top:\n", cli_quote(path));
     else
-        printf("Created the cluster key %s. Copy it to every server, next to tercet.conf:\n", cli_quote(path));
-    if (given.replace || given.beside)
-        printf("  scp -p %s HOST:/etc/tercet/\n", cli_quote(path));
-    else
-        printf("  scp -p %s %s HOST:/etc/tercet/\n", cli_quote(c->cli->config_path), cli_quote(path));
+        printf("Created the cluster key %s. Install it on every other server:\n", cli_quote(path));
+    printf("  ssh HOST tercet key install%s <%s\n", given.replace || given.beside ? " --replace" : "", cli_quote(path));
     return CLI_OK;
 }
 
-/* The file is that of --key, or else the one that the daemons would read. */
-static int create(struct context *c)
+static bool has_daemons(const struct config *config)
 {
-    const char *path = c->cli->key;
+    for (uint32_t i = 0; i < config->n_metas; i++)
+        if (access(config->metas[i].data, F_OK) == 0)
+            return true;
+    for (uint32_t i = 0; i < config->n_storages; i++)
+        if (setup_holds_node(config->storages[i].data))
+            return true;
+    return false;
+}
+
+/* Finds the file of --key, or else the one that the daemons would read. *@ret_for_daemons is set if there are any, and they read it. */
+static int choose_file(const struct cli *cli, const char **ret_path, bool *ret_for_daemons)
+{
+    const char *usual = cli_keep(own_key_default_path(cli->config_path));
     struct config *config = NULL;
     char err[1024];
+
+    if (cli->key && strcmp(cli->key, KEYFILE_NONE) == 0)
+        return cli_usage_error(cli, "--key names the file that is to hold the new key, so it cannot be " KEYFILE_NONE);
+    if (access(cli->config_path, F_OK) == 0 && config_load(cli->config_path, &config, err, sizeof err) < 0 && !cli->key)
+        return cli_fail(cli, FAIL_CONFIG, "%s", err);
+    if (config && config->cluster.key && strcmp(config->cluster.key, KEYFILE_NONE) != 0)
+        usual = cli_keep(tc_strdup(config->cluster.key));
+    *ret_path = cli->key ? cli->key : usual;
+    *ret_for_daemons = config && strcmp(*ret_path, usual) == 0 && has_daemons(config);
+    config_free(config);
+    return 0;
+}
+
+static int create(struct context *c)
+{
+    const char *path = NULL;
+    bool for_daemons;
+    int status;
 
     if (c->cli->n_args && !strchr(c->cli->args[0], '/') && c->cli->args[0][0] != '.')
         return cli_usage_error(c->cli, "unexpected argument %s; to name a client key, use `tercet key add`", cli_quote(c->cli->args[0]));
     if (c->cli->n_args && !c->json)
         cli_note(c->cli, "%s has no effect on new; to choose the key file, use --key=FILE", cli_quote(c->cli->args[0]));
-    if (path && strcmp(path, KEYFILE_NONE) == 0)
-        return cli_usage_error(c->cli, "--key names the file that is to hold the new key, so it cannot be " KEYFILE_NONE);
-    if (!path && access(c->cli->config_path, F_OK) == 0 && config_load(c->cli->config_path, &config, err, sizeof err) < 0)
-        return cli_fail(c->cli, FAIL_CONFIG, "%s", err);
-    if (config && config->cluster.key && strcmp(config->cluster.key, KEYFILE_NONE) != 0)
-        path = cli_keep(tc_strdup(config->cluster.key));
-    config_free(config);
-    return make_secret(c, path ? path : cli_keep(own_key_default_path(c->cli->config_path)));
+    status = choose_file(c->cli, &path, &for_daemons);
+    return status ? status : make_secret(c, path);
+}
+
+static int install(struct context *c)
+{
+    const char *path = NULL;
+    bool for_daemons = false;
+    int status = choose_file(c->cli, &path, &for_daemons);
+
+    return status ? status : key_install(c->cli, path, given.replace, for_daemons);
 }
 
 /* ---- requests to the leader ---- */
@@ -198,8 +214,9 @@ static int made(struct context *c, const struct key_admin_req *req)
         if (req->flags & ~k->flags & KEY_GOVERNANCE)
             status = cli_fail(c->cli, FAIL_TOO_OLD, "the key was created without --governance, which the leader's version does not know");
         if (own_key()->lines[0].server && own_key()->lines[0].secret != a.res.secret)
-            cli_note(c->cli, "the leader derived this key from secret %" PRIu32 ", but %s begins with secret %" PRIu32 ". Copy that file "
-                     "to every server, then renew the key", a.res.secret, cli_quote(own_key_path()), own_key()->lines[0].secret);
+            cli_note(c->cli, "the leader derived this key from secret %" PRIu32 ", but %s begins with secret %" PRIu32 ". Install that "
+                     "file on every server with `tercet key install --replace`, then renew the key", a.res.secret,
+                     cli_quote(own_key_path()), own_key()->lines[0].secret);
         if (fflush(stdout) != 0)
             status = cli_fail(c->cli, failure_of(errno), "cannot write the key: %s; run `tercet key renew %.*s` to issue it again",
                               strerror(errno), n, k->name.p);
@@ -452,8 +469,8 @@ static const struct cli_option options[] = {
     {.name = "force", .text = "proceed even if servers or clients would be locked out", .flag = &given.force},
     {.name = "ssh", .value = "COMMAND", .text = "install each renewed key on the host of its name with this ssh command",
      .string = &given.ssh},
-    {.name = "replace", .text = "replace the cluster key, which invalidates all existing keys", .flag = &given.replace,
-     .excludes = "beside"},
+    {.name = "replace", .text = "replace this host's key file, and keep a backup; with new, this invalidates all keys",
+     .flag = &given.replace, .excludes = "beside"},
     {.name = "beside", .text = "add another secret to the cluster key, to rotate it by hand", .flag = &given.beside},
     {0},
 };
@@ -463,6 +480,8 @@ static const struct cli_option options[] = {
 static const struct subcommand subcommands[] = {
     {"new", "[PATH]", "create the cluster key file on this server", "replace beside", "servers", .needs = NEEDS_FILES, .changes = true,
      .check = check, .run = create},
+    {"install", NULL, "store the key on standard input in this host's key file, or in that of --key", "replace", .needs = NEEDS_FILES,
+     .changes = true, .run = install},
     {"add", "NAME", "create a client key and print its key file to standard output", "read-only admin governance from dir", CHANGE(add)},
     {"list", NULL, "show the keys, their permissions and the clients that use them", .needs = NEEDS_CLUSTER, .run = list},
     {"revoke", "NAME", "invalidate a client key and disconnect its clients", CHANGE(revoke_key)},
@@ -474,15 +493,16 @@ static const struct subcommand subcommands[] = {
 
 const struct family key_command = {
     .name = "key",
-    .brief = "create, list, renew and revoke authentication keys",
+    .brief = "create, install, renew and revoke authentication keys",
     .summary = "Manage the keys that authenticate and encrypt connections. Servers share the cluster key, and each\n"
                "client has a key of its own, whose permissions cannot be changed later.",
-    .notes = "To enable authentication on a running cluster, run `new`, copy the key to every server, `add` a key for\n"
-             "each client, and then run `plaintext never`.",
-    .examples = "tercet key add web1 > web1.key          # a key for a new client\n"
-                "tercet key add backup --read-only --from=10.0.3.0/24 > backup.key\n"
+    .notes = "To enable authentication on a running cluster, run `new`, `install` the key on every server, `add` a key\n"
+             "for each client, and then run `plaintext never`.",
+    .examples = "tercet key add web1 | ssh web1 tercet key install\n"
+                "tercet key add backup --read-only --from=10.0.3.0/24 | tercet key install --key=backup.key\n"
+                "ssh m1 cat /etc/tercet/key | tercet key install    # on a new server\n"
                 "tercet key list\n"
-                "tercet key renew web1 > web1.key\n"
+                "tercet key renew web1 | ssh web1 tercet key install --replace\n"
                 "tercet key revoke web1\n"
                 "tercet key rotate --ssh=ssh             # a new cluster key, and a renewed key on each client\n"
                 "tercet key plaintext never              # require a key for every connection",

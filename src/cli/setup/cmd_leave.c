@@ -13,6 +13,7 @@
 
 #include "admin/class_needs.h"
 #include "admin/status_documents.h"
+#include "cli/setup/key.h"
 #include "cli/setup/setup.h"
 #include "common/auth/own_key.h"
 
@@ -244,6 +245,9 @@ static void tell(const struct leave *l, const char *aside, bool last)
     if (own_key()->n > 0 && own_key()->lines[0].server)
         printf("Deleted the cluster key %s. If this host mounts the cluster, give it a client key (`tercet key add`),\n"
                "or unmount the filesystem and delete its entry from /etc/fstab.\n", cli_quote(own_key_path()));
+    if (access(cli_keep(tc_asprintf("%s" KEY_BACKUP_SUFFIX "1", own_key_path())), F_OK) == 0)
+        printf("Backups of earlier keys remain in %s" KEY_BACKUP_SUFFIX "*. They may still be valid, so delete them too.\n",
+               cli_quote(own_key_path()));
     if (members < SETUP_META_SERVERS && !last)
         printf("Only %u metadata server%s, so the cluster cannot tolerate the failure of one. To add another, run this on a server that "
                "has none:\n"

@@ -37,8 +37,9 @@ int join_fetch_status(struct join *j)
                 continue;
             }
             return cli_fail(j->s.cli, FAIL_KEY, "joining %s requires the cluster key, and %s is missing or does not match; nothing was "
-                            "changed. Copy the key first:\n    mkdir -p /etc/tercet; scp -p %s:/etc/tercet/key /etc/tercet/", j->host,
-                            cli_quote(own_key_path()), j->host);
+                            "changed. Install the key first:\n    ssh %s cat " KEYFILE_PATH " | tercet key install%s%s", j->host,
+                            cli_quote(own_key_path()), setup_ssh_host(j->host), own_key()->n > 0 ? " --replace" : "",
+                            strcmp(own_key_path(), KEYFILE_PATH) == 0 ? "" : cli_keep(tc_asprintf(" --key=%s", cli_quote(own_key_path()))));
         }
         if (!answers)
             return setup_no_answer(&j->s, j->host, &j->m);

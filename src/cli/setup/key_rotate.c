@@ -288,7 +288,10 @@ static bool run_with_key(const char *const *argv, const struct keys_answer *a)
     return ready && setup_run(argv, true) == 0;
 }
 
-/* The remote command replaces only a file that holds the same key, and then uses it once, which shows the leader that it works. */
+/*
+ * The remote command replaces only a file that holds the same key, and then uses it once, which shows the leader that it works. It cannot
+ * rely on `tercet key install`, which the clients of older releases lack.
+ */
 static void client_install(const struct rotation *r, const struct key_info *k)
 {
     const char *address = r->leader + strlen("tcp://");
@@ -390,9 +393,9 @@ static int tell_unfinished(const struct rotation *r, const struct keys_answer *a
         printf("The servers use secret %" PRIu32 " now, and still accept the old one. These clients would be locked out without it:\n",
                r->target);
         key_print_behind(a);
-        printf("To renew a key, run `tercet key renew NAME` and install its output on the client. With --ssh=ssh, this command\n"
-               "does that for every key that is named after its host. A key that is not mounted counts once it has been used,\n"
-               "for example by `tercet status`. Revoke the keys that are no longer needed.\n");
+        printf("To renew a key, run `tercet key renew NAME | ssh HOST tercet key install --replace`. With --ssh=ssh, this\n"
+               "command does that for every key that is named after its host. A key that is not mounted counts once it has been\n"
+               "used, for example by `tercet status`. Revoke the keys that are no longer needed.\n");
     }
     fflush(stdout);
     return cli_fail(r->c->cli, FAIL_INCOMPLETE, "the rotation is not finished; renew these keys and run this command again, or add --force "

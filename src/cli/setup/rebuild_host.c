@@ -118,9 +118,9 @@ int rebuild_look(struct rebuild *r, const char *hosts, char *const *dirs, uint32
     for (uint32_t i = 0; i < n_dirs && status == 0; i++)
         status = disk_read(r, dirs[i]);
     if (status == 0 && own_key()->n == 0 && r->own_map->keys.list.plaintext != PLAINTEXT_EVERYWHERE)
-        return cli_fail(r->s.cli, FAIL_KEY, "this cluster requires its key, but %s is missing" UNCHANGED ". Copy the cluster key there. If "
-                        "it is lost, run `tercet key new` on one host and copy that file to the others; each client then needs `tercet key "
-                        "renew`", cli_quote(own_key_path()));
+        return cli_fail(r->s.cli, FAIL_KEY, "this cluster requires its key, but %s is missing" UNCHANGED ". Install it with `tercet key "
+                        "install <FILE`. If it is lost, run `tercet key new` on one host and install that file on the others; each client "
+                        "then needs `tercet key renew`", cli_quote(own_key_path()));
     return status ? status : hosts_resolve(r, hosts);
 }
 

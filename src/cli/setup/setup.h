@@ -111,6 +111,10 @@ bool setup_resolve(const char *endpoint, struct host_addresses *ret);
 const char *setup_with_host(const char *endpoint, const char *host); /* @host with the port of @endpoint */
 /* Returns true if the host part of @endpoint is @address. */
 bool setup_endpoint_at(const char *endpoint, const char *address);
+/* The first host in @servers, which has the syntax of --servers, as an argument for ssh: without a port or brackets, and quoted. */
+const char *setup_ssh_host(const char *servers);
+/* Prints the commands with which the @missing servers join the cluster of @host. */
+void setup_print_servers(uint64_t missing, const char *host, bool zones);
 /* Prints the commands with which a client mounts the cluster of @host. */
 void setup_print_clients(const char *host);
 /*

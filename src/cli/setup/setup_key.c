@@ -6,24 +6,13 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "cli/setup/key.h"
 #include "cli/setup/setup.h"
 #include "cli/terminal.h"
 #include "common/auth/own_key.h"
-#include "common/config/daemon.h"
 #include "common/env/os_env.h"
 
 #define TRIES 3
-
-static bool write_key(const struct setup *s, const char *line)
-{
-    char why[600];
-
-    if (daemon_make_parents(own_key_path(), why, sizeof why) < 0) {
-        (void)cli_failed(s->cli, "%s", why);
-        return false;
-    }
-    return key_write(s->cli, own_key_path(), line, false) == 0;
-}
 
 bool setup_ask_key(const struct setup *s, const char *host, bool server)
 {
@@ -49,7 +38,7 @@ bool setup_ask_key(const struct setup *s, const char *host, bool server)
             fprintf(stderr, "That is a client key, but a server needs the cluster key.\n");
         else if (!server && k.lines[0].server)
             fprintf(stderr, "That is the cluster key, which grants full control. Use a client key instead.\n");
-        else if (!write_key(s, text))
+        else if (key_write(s->cli, own_key_path(), text, false) != 0)
             break;
         else
             done = true;

@@ -11,6 +11,7 @@
 #include <arpa/inet.h>
 #include <dirent.h>
 #include <ifaddrs.h>
+#include <inttypes.h>
 #include <net/if.h>
 #include <netdb.h>
 #include <poll.h>
@@ -28,11 +29,28 @@
 #define BACK_TRIES 12 /* each takes at least BACK_PAUSE_MS */
 #define BACK_PAUSE_MS 250
 
+const char *setup_ssh_host(const char *servers)
+{
+    const char *host = servers + (strncasecmp(servers, "tcp://", 6) == 0 ? 6 : 0);
+    bool bracketed = *host == '[';
+
+    return cli_keep(tc_strdup(cli_quote_n(host + bracketed, strcspn(host + bracketed, bracketed ? "]" : ":,"))));
+}
+
+void setup_print_servers(uint64_t missing, const char *host, bool zones)
+{
+    printf("%" PRIu64 " more server%s needed before files can be written. On %s, run:\n", missing, missing == 1 ? " is" : "s are",
+           missing == 1 ? "it" : "each");
+    if (own_key()->n > 0)
+        printf("    ssh %s cat %s | tercet key install\n", setup_ssh_host(host), cli_quote(own_key_path()));
+    printf("    tercet join %s DIR%s\n", host, zones ? " --zone=NAME" : "");
+}
+
 void setup_print_clients(const char *host)
 {
     if (own_key()->n > 0)
         printf("For each client, run the first command here and the second on the client:\n"
-               "    tercet key add NAME | ssh NAME 'umask 077; mkdir -p /etc/tercet; cat >/etc/tercet/key'\n");
+               "    tercet key add NAME | ssh NAME tercet key install\n");
     printf("    tercet mount %s /mnt/tercet\n", host);
 }
 

@@ -92,6 +92,19 @@ const struct keyfile_line *keyfile_secret(const struct keyfile *k, uint32_t secr
     return NULL;
 }
 
+bool keyfile_equal(const struct keyfile *a, const struct keyfile *b)
+{
+    bool same = a->n == b->n;
+
+    for (uint32_t i = 0; i < a->n && same; i++) {
+        const struct keyfile_line *x = &a->lines[i], *y = &b->lines[i];
+
+        same = x->server == y->server && x->key == y->key && x->generation == y->generation && x->secret == y->secret &&
+               sodium_memcmp(x->value, y->value, sizeof x->value) == 0;
+    }
+    return same;
+}
+
 void keyfile_wipe(struct keyfile *k)
 {
     sodium_memzero(k, sizeof *k);

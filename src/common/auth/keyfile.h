@@ -44,6 +44,8 @@ TC_MUST_CHECK int keyfile_parse(const char *text, const char *path, struct keyfi
  */
 TC_MUST_CHECK int keyfile_load(const char *path, struct keyfile *ret, char *err, size_t err_size);
 void keyfile_wipe(struct keyfile *k);
+/* Whether both have the same keys in the same order. */
+bool keyfile_equal(const struct keyfile *a, const struct keyfile *b);
 
 /* Returns the cluster secret with the number @secret, or NULL if @k does not have it. */
 const struct keyfile_line *keyfile_secret(const struct keyfile *k, uint32_t secret);

@@ -38,7 +38,8 @@ static inline bool files_evicted(const struct files *files)
 
 /* ---- errors.c ---- */
 
-#define GATEWAY_KEY_HINT "create its key on a server: tercet key add gateway --admin >/etc/tercet/gateway.key; see tercet-gateway(8)"
+#define GATEWAY_KEY_HINT \
+    "create its key on a server: tercet key add gateway --admin | tercet key install --key=/etc/tercet/gateway.key; see tercet-gateway(8)"
 
 /* Whether files can be served yet. If not, the request has been answered with 503. */
 bool files_ready(const struct files *files, struct exchange *x);

@@ -227,7 +227,7 @@ def with_keys(lan):
     """Without --plaintext there are keys: the servers' is copied or typed, and a client gets its own."""
     m1, m2, m3, c1 = lan.machines
     said = m1.sh('tercet init /srv/disk1')
-    assert 'scp -p %s:/etc/tercet/key /etc/tercet/' % m1.address in said and 'Authentication is disabled' not in said, said
+    assert 'ssh %s cat /etc/tercet/key | tercet key install' % m1.address in said and 'Authentication is disabled' not in said, said
     said = m2.sh('tercet join m1 /srv/disk1', 1)
     assert 'joining m1 requires the cluster key, and /etc/tercet/key is missing' in said, said
     m2.take_key(m1.sh('tercet key add m2 2>/dev/null'))

@@ -4,17 +4,12 @@
 import json
 
 import suite
-from cluster import write
 from drill import MOUNT, Drill
 
 suite.declare('heavy')
 
 SECTION = 'security.md', 'Rotate the cluster key'
 SERVERS = 'm1', 'm2', 'm3'
-# The stand-in for ssh does not pass on its standard input.
-SSH = '''#!/bin/sh
-exec ssh "$1" "echo $(base64 -w0) | base64 -d | { $2; } 2>&1"
-'''
 
 
 def secrets(host):
@@ -48,8 +43,6 @@ def interrupted(d):
 def main():
     with Drill(clients=2) as d:
         m1, m2, c2 = d['m1'], d['m2'], d['c2']
-        write(d.dir + '/ssh', SSH)
-        ssh = "--ssh='sh %s/ssh'" % d.dir
         d.make_files(count=3)
         writer = d.start_writer()
         c2.sh('umount ' + MOUNT)
@@ -65,7 +58,7 @@ def main():
         writer.continues()
 
         # The key that is named after m3 must not replace the cluster key there.
-        said = m1.sh('tercet key rotate ' + ssh, 1)
+        said = m1.sh('tercet key rotate --ssh=ssh', 1)
         assert 'renewed key on c1.' in said and 'renewed key on c2.' in said and 'could not install the renewed key on m3' in said, said
         assert secrets(d['m3']) == [2, 1]
         m1.sh('tercet meta transfer')  # The next leader has never seen c2.
@@ -79,7 +72,7 @@ def main():
         writer.continues()
 
         m1.sh('tercet key revoke m3')
-        assert 'rotated to secret 3' in d.guide(*SECTION, blocks=[1], replace={'--ssh=ssh': ssh})
+        assert 'rotated to secret 3' in d.guide(*SECTION, blocks=[1])
         assert [secrets(d[name]) for name in SERVERS] == [[3]] * 3
         assert d.status('m1')['cluster_key'] == {'secret': 3, 'rotating': False, 'clients_behind': 0, 'clients_locked_out': 0,
                                                  'problems': []}
