@@ -5,7 +5,9 @@
 #include <check.h>
 #include <stdio.h>
 
+#include "common/env/vfs_tree.h"
 #include "common/store/kv.h"
+#include "common/store/kv_mem.h"
 #include "sim/sim_disk.h"
 
 struct flipping {
@@ -61,6 +63,17 @@ static inline void overwrite_rows(struct sim_disk *disk, const char *dir, char t
     ck_assert_int_eq(kv_flush(kv), 0);
     kv_batch_free(batch);
     kv_close(kv);
+}
+
+/* Makes the tables from @from up to @to unreadable, so that the stopped node salvages its index and finds gaps there. */
+static inline void spoil_tables(struct sim_disk *disk, const char *dir, const char *from, const char *to)
+{
+    char path[64];
+
+    (void)snprintf(path, sizeof path, "%s/kv", dir);
+    sim_disk_reopen(disk);
+    ck_assert_int_eq(kv_mem_spoil(sim_disk_vfs(disk), path, slice_of(from, 1), slice_of(to, 1)), 0);
+    ck_assert_int_eq(vfs_write_text(sim_disk_vfs(disk), path, "CORRUPT", ""), 0);
 }
 
 static inline void lose_rows(struct sim_disk *disk, const char *dir)

@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Runs the operations of src/admin against a simulated cluster and cancels them at every step, and tests the gateway's status cache. */
+#include <sys/stat.h>
+
 #include "admin/damaged.h"
 #include "admin/leader.h"
 #include "admin/meta_admin.h"
 #include "admin/node_admin.h"
 #include "admin/status_cache.h"
+#include "meta/fsm/fsm_replication.h"
+#include "sim/lost_data.h"
 #include "sim/scene.h"
 #include "sim/sim_internal.h"
+#include "storage/chunks/chunk_gaps.h"
 
 static struct scene scene;
 static struct sim_node *observer;
@@ -204,10 +209,65 @@ START_TEST(a_cancelled_caller_does_not_affect_the_others)
 }
 END_TEST
 
+/* ---- A sparse file in a gap, each of whose holes counts as lost (PROTOCOL 4.15). ---- */
+
+enum { IMAGE_CHUNKS = 2 * DAMAGED_CHUNKS_MAX };
+
+static void image_maker(struct actor *a)
+{
+    ck_assert(a_make(a, INO_ROOT, "image", S_IFREG | 0644, true) == 0 && a_truncate(a, a->ino, (uint64_t)IMAGE_CHUNKS * CHUNK_SIZE) == 0);
+    ck_assert(a_make(a, INO_ROOT, "later", S_IFREG | 0644, true) == 0 && a_truncate(a, a->ino, LEN) == 0);
+    scene.ended = true;
+}
+
+static bool gaps_closed(struct cluster *c)
+{
+    for (unsigned i = 0; i < c->opt.n_store; i++) {
+        if (chunk_store_gaps(storage_server_chunks(c->stores[i].server)))
+            return false;
+    }
+    return true;
+}
+
+static bool find_three_files(struct fiber *f)
+{
+    struct damaged d = {0};
+    bool found = damaged_find(f, &servers, &d) == 0 && d.report.files.n == 3 && d.report.truncated;
+
+    damaged_fini(&d);
+    return found;
+}
+
+START_TEST(a_sparse_image_hides_no_other_loss)
+{
+    struct attempt a = {.operation = find_three_files};
+
+    scene = (struct scene){.metas = 1, .pgs = 64, .snapshots = true};
+    start();
+    actor_new(&scene.c->clients[0], image_maker, &scene);
+    ck_assert(scene_wait(&scene, &scene.ended, 20000));
+    scene_run(&scene, 15000);
+    for (struct store *node = scene.c->stores; node < scene.c->stores + 3; node++)
+        storage_server_checkpoint(node->server);
+    scene_run(&scene, 1000);
+    for (struct store *node = scene.c->stores; node < scene.c->stores + 3; node++) {
+        store_kill(node);
+        spoil_tables(sim_node_disk(node->node), "store", "c", "e");
+        store_boot(node);
+    }
+    ck_assert(cluster_run(scene.c, sim_now(scene.c->s) + 60 * NS_PER_S, gaps_closed));
+    scene_run(&scene, 1000);
+    ck_assert_int_eq(fiber_start(&set, attempt, &a), 0);
+    run_to_end();
+    ck_assert(a.succeeded);
+    ck_assert_uint_lt(sim_node_events(observer), IMAGE_CHUNKS / 10);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {operations_can_be_cancelled_at_every_step, callers_share_a_query_until_it_is_invalidated,
-                                  a_cancelled_caller_does_not_affect_the_others};
+                                  a_cancelled_caller_does_not_affect_the_others, a_sparse_image_hides_no_other_loss};
 
     return cases_run("admin", tests, ARRAY_SIZE(tests));
 }

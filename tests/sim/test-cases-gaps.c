@@ -7,16 +7,20 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/env/vfs_tree.h"
-#include "common/store/kv_mem.h"
+#include "common/base/work.h"
 #include "common/wire/damage.h"
 #include "meta/fsm/fsm_replication.h"
+#include "sim/lost_data.h"
 #include "sim/scene.h"
 #include "storage/chunks/chunk_gaps.h"
+#include "storage/server/server_int.h"
 
 enum { NODES = 3, EMPTY_FILES = 600 }; /* These fill the first page of FILE_SIZES. */
 
+enum { IMAGE_CHUNKS = 32 * 1024, REPAIR_TABLE_BYTES = 32 << 10 }; /* The tables have room for about a hundredth of the image. */
+
 static struct scene s;
+static unsigned groups = 4;
 static uint64_t snapshot;
 static int expected; /* the status of every read of a small file */
 
@@ -129,6 +133,20 @@ static void create_hole(struct actor *a)
     s.ended = true;
 }
 
+static void create_image(struct actor *a)
+{
+    ck_assert(a_make(a, root(a), "image", S_IFREG | 0644, true) == 0);
+    ck_assert_int_eq(a_truncate(a, a->ino, (uint64_t)IMAGE_CHUNKS * CHUNK_SIZE), 0);
+    create_hole(a);
+}
+
+static void clear_small_files(struct actor *a)
+{
+    for (char name[] = "a"; name[0] <= 'z'; name[0]++)
+        ck_assert(a_lookup(a, root(a), name) == 0 && a_truncate(a, a->ino, 0) == 0);
+    s.ended = true;
+}
+
 /* ---- what happens to the cluster ---- */
 
 static void run(unsigned client, actor_fn *fn)
@@ -164,7 +182,7 @@ static void change_replicas(uint32_t n)
 
 static void begin(uint32_t replicas, actor_fn *fn)
 {
-    s = (struct scene){.snapshots = true, .metas = 1, .pgs = 4};
+    s = (struct scene){.snapshots = true, .metas = 1, .pgs = groups};
     ck_assert(scene_start(&s, 2, NULL));
     change_replicas(replicas);
     run(0, fn);
@@ -178,12 +196,8 @@ static void lose_tables(unsigned nodes, const char *from, const char *to)
         storage_server_checkpoint(s.c->stores[i].server);
     scene_run(&s, 1000);
     for (struct store *node = s.c->stores; node < s.c->stores + nodes; node++) {
-        struct sim_disk *disk = sim_node_disk(node->node);
-
         store_kill(node);
-        sim_disk_reopen(disk);
-        ck_assert_int_eq(kv_mem_spoil(sim_disk_vfs(disk), "store/kv", slice_of(from, 1), slice_of(to, 1)), 0);
-        ck_assert_int_eq(vfs_write_text(sim_disk_vfs(disk), "store/kv", "CORRUPT", ""), 0);
+        spoil_tables(sim_node_disk(node->node), "store", from, to);
         store_boot(node);
     }
 }
@@ -260,10 +274,51 @@ START_TEST(another_replica_is_being_replaced)
 }
 END_TEST
 
+/* The number of chunks that are corrupt on some node, and do not belong to the file @except. */
+static unsigned corrupt_chunks(uint64_t except)
+{
+    unsigned corrupt = 0;
+
+    for (unsigned i = 0; i < NODES * groups; i++) {
+        struct chunk_store *cs = storage_server_chunks(s.c->stores[i % NODES].server);
+        struct chunk_digest page[64];
+        uint32_t n = ARRAY_SIZE(page);
+        bool eof;
+
+        ck_assert_int_eq(chunk_store_manifest(cs, i / NODES, &(struct chunk_key){i / NODES, except, UINT32_MAX, 0}, page, &n, &eof), 0);
+        for (uint32_t k = 0; k < n; k++)
+            corrupt += page[k].damaged;
+    }
+    return corrupt;
+}
+
+/* Every hole of the image counts as lost. That must neither keep the nodes busy, nor keep them from repairing other files. */
+START_TEST(a_sparse_image_blocks_no_repair)
+{
+    uint64_t hole, before;
+    uint32_t mode;
+
+    groups = 64;
+    begin(1, create_image);
+    ck_assert_int_eq(fsm_dentry(meta_server_fsm(cluster_leader(s.c)->server), INO_ROOT, wire_str_of("hole"), &hole, &mode), 0);
+    before = work_done();
+    lose_tables(NODES, "c", "e");
+    for (unsigned i = 0; i < NODES; i++)
+        s.c->stores[i].server->cfg.memory.listings = REPAIR_TABLE_BYTES;
+    settle();
+    scene_run(&s, 10000);
+    ck_assert_uint_lt((work_done() - before) / IMAGE_CHUNKS, 10 * WORK_ROW_UNITS); /* It is written and listed, but not loaded. */
+    ck_assert_uint_eq(corrupt_chunks(hole), 26);
+    run(0, clear_small_files);
+    scene_run(&s, 10000);
+    ck_assert_uint_eq(corrupt_chunks(hole), 0);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {the_only_replica_loses_its_traces, two_replicas_lose_their_traces, another_replica_is_being_replaced,
-                                  a_loss_outlasts_its_row, reads_wait_for_the_gap};
+                                  a_loss_outlasts_its_row, reads_wait_for_the_gap, a_sparse_image_blocks_no_repair};
 
     return cases_run("gaps", tests, ARRAY_SIZE(tests));
 }

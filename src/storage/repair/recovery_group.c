@@ -56,6 +56,7 @@ struct due {
     bool batched;    /* The chunk can be copied in a batch. */
     bool local;      /* this node has some version of the chunk */
     bool differ;
+    bool usable;     /* Some replica has listed it intact, or with stored blocks. */
     bool dead;
     bool unread;     /* The local replica has to be read before the index is believed. */
     struct due_work *work;
@@ -189,6 +190,7 @@ static void see(struct pg_work *w, const struct chunk_key *key, uint64_t digest,
     if (!d->seen && !d->local)
         d->digest = digest;
     d->differ = d->differ || d->digest != digest || !digest; /* 0 means that the replica is corrupt. */
+    d->usable = d->usable || digest || blocks;
     d->blocks = (uint16_t)blocks;
     d->batched = blocks <= COPY_CHUNK_BLOCKS && (blocks || layout_count(w->r->s->map->classes));
     d->seen += !local;
@@ -271,7 +273,7 @@ static void list_local(struct pg_work *w)
             scrub_damaged(s, &d[i].key);
         if (w->kind == WORK_SHED && d[i].blocks)
             finder_note_kept(s, &d[i].key);
-        see(w, &d[i].key, d[i].damaged ? 0 : d[i].digest, 0, true);
+        see(w, &d[i].key, d[i].damaged ? 0 : d[i].digest, d[i].damaged ? d[i].blocks : 0, true);
     }
     if (r < 0)
         w->status = r;
@@ -614,6 +616,15 @@ static bool left_to_full_comparison(const struct due *d)
     return r->pgs[d->key.pg].quick && chunk_store_trimmed_since(r->s->cs, &d->key, r->full_changes);
 }
 
+/*
+ * A comparison has nothing to copy for a chunk of which no replica stores a block, and that is corrupt on each that has it. Only its repair
+ * can settle that, and a sparse file in a gap has such a chunk for each hole (PROTOCOL 4.15).
+ */
+static bool left_to_repair(const struct due *d)
+{
+    return d->w->kind == WORK_COMPARE && d->local && !d->usable && !d->dead;
+}
+
 static bool heal_more(struct pg_work *w)
 {
     struct recovery *r = w->r;
@@ -626,7 +637,7 @@ static bool heal_more(struct pg_work *w)
         bool purge = w->kind == WORK_DROP || w->kind == WORK_SHED;
 
         w->next_due = d->hh.next;
-        if (d->dead && !d->local) { /* It is never copied (PROTOCOL 5.4). */
+        if ((d->dead && !d->local) || left_to_repair(d)) { /* The former is never copied (PROTOCOL 5.4). */
             due_settled(w);
             continue;
         }
@@ -753,6 +764,7 @@ static void recent_differs(struct recent_check *check, const struct chunk_key *k
     struct due *d = due_at(container_of(check, struct pg_work, recent), key);
 
     d->local = d->local || local;
+    d->usable = true;
 }
 
 static void recent_done(struct recent_check *check, int status)

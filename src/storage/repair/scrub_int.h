@@ -10,6 +10,7 @@
 #include "storage/server/server_int.h"
 
 struct patient;
+struct patient_file;
 
 struct walk { /* one pass over the store */
     bool running;
@@ -29,6 +30,7 @@ struct scrub {
     struct walk walk;
     struct env_queue journal_checks; /* A request must not wait for the check of the index. */
     struct patient *patients; /* hash */
+    struct patient_file *files, *largest; /* a hash of the inodes that have patients, and the one that last had the most */
     struct kv_node *waiting;  /* the patients without a running attempt, in the order in which they are due */
     uint64_t turns;           /* how often one has been put there */
     uint32_t n_healing, n_failed;

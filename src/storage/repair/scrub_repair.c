@@ -11,8 +11,12 @@
  * A chunk with a lost block stays a patient, and is tried again at growing intervals. It becomes whole when the bytes are readable again,
  * or when the file is overwritten, truncated or deleted (PROTOCOL 4.13).
  * If too few replicas vote for an intact version, the operator can accept it, which holds for one attempt.
+ *
+ * The table of patients is limited, and one sparse file in a gap can have a million lost chunks (PROTOCOL 4.15). When the table is full,
+ * the file with the most patients therefore gives way to the others.
  */
 #include <endian.h>
+#include <utlist.h>
 
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
@@ -28,9 +32,18 @@
 #define CHECKPOINT_PAUSE_NS (10 * NS_PER_MS) /* for each chunk that could not be repaired */
 #define ACCEPT_NS (10 * NS_PER_S) /* An acceptance must not outlive its command for long, which repeats it as needed. */
 
+struct patient_file {
+    uint64_t ino;
+    uint32_t n;
+    struct patient *patients;
+    UT_hash_handle hh;
+};
+
 struct patient {
     struct chunk_key key;
     UT_hash_handle hh;
+    struct patient_file *file;
+    struct patient *prev, *next; /* in file->patients */
     struct scrub *c;
     bool busy;   /* An attempt is running. */
     bool tried;  /* the first step is done */
@@ -80,6 +93,7 @@ static struct patient *first_waiting(const struct scrub *c)
 
 static void patient_free(struct patient *p)
 {
+    struct patient_file *file = p->file;
     struct scrub *c = p->c;
 
     heal_cancel(&p->heal);
@@ -88,7 +102,54 @@ static void patient_free(struct patient *p)
     c->n_failed -= p->failed;
     unschedule(p);
     HASH_DEL(c->patients, p);
+    DL_DELETE(file->patients, p);
     free(p);
+    if (--file->n)
+        return;
+    c->largest = c->largest == file ? NULL : c->largest;
+    HASH_DEL(c->files, file);
+    free(file);
+}
+
+/* Frees a patient of the largest file, if that has more than @least. The next comparison or scrub finds its chunk again. */
+static bool displace(struct scrub *c, uint32_t least)
+{
+    for (struct patient *p = c->largest && c->largest->n > least ? c->largest->patients : NULL; p; p = p->next) {
+        if (!p->busy && env_now(c->s->env) >= p->accepted_until) {
+            patient_free(p);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns NULL if the table is full and the chunk's file has its share of it. A chunk that the operator has @accepted needs no share. */
+static struct patient *patient_new(struct scrub *c, const struct chunk_key *key, bool accepted)
+{
+    struct patient_file *file;
+    struct patient *p;
+
+    HASH_FIND(hh, c->files, &key->ino, sizeof(key->ino), file);
+    if (file && (!c->largest || file->n > c->largest->n))
+        c->largest = file;
+    if (HASH_COUNT(c->patients) * sizeof(*p) + HASH_COUNT(c->files) * sizeof(*file) >= c->s->cfg.memory.listings &&
+        !displace(c, accepted ? 0 : 1 + (file ? file->n : 0)))
+        return NULL;
+    HASH_FIND(hh, c->files, &key->ino, sizeof(key->ino), file); /* It may have lost its last patient. */
+    if (!file) {
+        file = tc_calloc(1, sizeof(*file));
+        file->ino = key->ino;
+        HASH_ADD(hh, c->files, ino, sizeof(file->ino), file);
+    }
+    p = tc_calloc(1, sizeof(*p));
+    p->key = *key;
+    p->c = c;
+    p->file = file;
+    HASH_ADD(hh, c->patients, key, sizeof(p->key), p);
+    DL_APPEND(file->patients, p);
+    if (++file->n > (c->largest ? c->largest->n : 0))
+        c->largest = file;
+    return p;
 }
 
 void patients_free(struct scrub *c)
@@ -300,22 +361,25 @@ uint64_t patients_run(struct scrub *c)
     return next;
 }
 
-void scrub_damaged(struct storage_server *s, const struct chunk_key *key)
+static struct patient *patient_find(const struct storage_server *s, const struct chunk_key *key)
 {
-    struct scrub *c = s->scrub;
-    struct patient *p;
+    struct patient *p = NULL;
 
-    if (!c)
-        return; /* in opening: the comparison after it finds it */
-    HASH_FIND(hh, c->patients, key, sizeof(*key), p);
-    if (!p && HASH_COUNT(c->patients) * sizeof(*p) >= s->cfg.memory.listings)
-        return; /* the next comparison or scrub finds it again */
-    if (!p) {
-        p = tc_calloc(1, sizeof(*p));
-        p->key = *key;
-        p->c = c;
-        HASH_ADD(hh, c->patients, key, sizeof(p->key), p);
-    }
+    if (s->scrub)
+        HASH_FIND(hh, s->scrub->patients, key, sizeof(*key), p);
+    return p;
+}
+
+/* Returns NULL while the node is opening, or if there is no room. The next comparison or scrub then finds the chunk again. */
+static struct patient *admit(struct storage_server *s, const struct chunk_key *key, bool accepted)
+{
+    struct patient *p = patient_find(s, key);
+    struct scrub *c = s->scrub;
+
+    if (!p && c)
+        p = patient_new(c, key, accepted);
+    if (!p)
+        return NULL;
     p->disturbed = true;
     p->heal.idle = p->heal.clean = false;
     if (!p->busy && !p->failed) {
@@ -325,15 +389,12 @@ void scrub_damaged(struct storage_server *s, const struct chunk_key *key)
         env_timer_set(s->env, &c->timer, env_now(s->env));
     }
     c->save_wanted = true;
+    return p;
 }
 
-static struct patient *patient_find(const struct storage_server *s, const struct chunk_key *key)
+void scrub_damaged(struct storage_server *s, const struct chunk_key *key)
 {
-    struct patient *p = NULL;
-
-    if (s->scrub)
-        HASH_FIND(hh, s->scrub->patients, key, sizeof(*key), p);
-    return p;
+    (void)admit(s, key, false);
 }
 
 void scrub_newly_damaged(struct storage_server *s, const struct chunk_key *key)
@@ -355,8 +416,7 @@ static void accept_chunk(struct storage_server *s, const struct chunk_id *id)
 
     if (!map_is_c1(&s->map->pgs[key.pg], s->id.store) || !chunk_store_unknown(s->cs, &key, NULL))
         return;
-    scrub_damaged(s, &key); /* This also voids an answer that the leader gave before the acceptance. */
-    p = patient_find(s, &key);
+    p = admit(s, &key, true); /* This also voids an answer that the leader gave before the acceptance. */
     if (!p)
         return;
     p->accepted_until = now + ACCEPT_NS;
