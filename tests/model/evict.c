@@ -8,8 +8,8 @@
  *
  * Abstracted: entries are applied at once, and a change of leaders loses what the leader had in memory. The map is the number of sessions
  * that have ended. A write that was sent reaches any node at any later time, directly or through a relay, and waits there for the disk. A
- * node that is down is one that takes no step. One node can be taken out of the placement group, and can rejoin it. A metadata operation is
- * refused in the same way as a request for the write lease.
+ * node that is down is one that takes no step. One node can be taken out of the placement group, and can rejoin it. It can also be replaced once its
+ * process has ended, and be readmitted with its data. A metadata operation is refused in the same way as a request for the write lease.
  *
  * Checked: once the command has returned, the placement group gains no write of the client and the client gets no lease. No session ends
  * while its client may use its cache. Data that was buffered under a lock gets no new lease after another client has taken that lock.
@@ -20,7 +20,7 @@
 enum { NODES = 3, SESSIONS = 2, ALL_NODES = (1 << NODES) - 1 };
 enum {
     OFF_SUCCESSOR = 1 << 0, OFF_INHERIT = 1 << 1, OFF_WINDOW = 1 << 2, OFF_ANEW = 1 << 3, OFF_EVERY = 1 << 4, OFF_DRAIN = 1 << 5,
-    OFF_PURGE = 1 << 6, OFF_LOCK = 1 << 7,
+    OFF_PURGE = 1 << 6, OFF_LOCK = 1 << 7, OFF_ENDED = 1 << 8,
 };
 
 static const struct model_rule rules[] = {
@@ -32,6 +32,7 @@ static const struct model_rule rules[] = {
     {"drain", "a node confirms the map only when the writes of dead sessions have left its disk queue"},
     {"purge", "a node that rejoins the placement group has the map, and discards what only it has"},
     {"lock", "the state machine refuses the lease for retained data if another client has taken the lock"},
+    {"ended", "it is assumed that no write reaches a replaced node until it is readmitted and has the map"},
 };
 
 struct state {
@@ -44,6 +45,7 @@ struct state {
     uint8_t barrier;       /* the map that the leader waits for; 0: none yet */
     uint8_t confirmed;     /* a bit for each node, as in the next */
     uint8_t members;
+    uint8_t replaced;      /* The first node is, but the placement group still names it. */
     uint8_t returned;
     uint8_t map[NODES];
     uint8_t queued[NODES], stored[NODES]; /* a bit for each session */
@@ -126,7 +128,7 @@ static void leader_steps(const struct state *s, unsigned off, struct explorer *x
         n.barrier = s->ended;
         step(s, &n, x, "the leader starts to wait for the nodes");
     }
-    if (off & OFF_EVERY ? model_bits(s->confirmed) >= 2 : !(s->members & ~s->confirmed)) {
+    if (off & OFF_EVERY ? model_bits(s->confirmed) >= 2 : !(s->members & ~s->confirmed & ~s->replaced)) {
         n = *s;
         n.returned = 1;
         step(s, &n, x, "the command returns");
@@ -166,8 +168,16 @@ static void expand(const void *state, unsigned off, struct explorer *x)
 
     client_steps(s, off, x);
     leader_steps(s, off, x);
-    for (unsigned k = 0; k < NODES; k++)
+    for (unsigned k = s->replaced && !(off & OFF_ENDED); k < NODES; k++)
         node_steps(s, k, off, x);
+    if (s->members == ALL_NODES) {
+        n.replaced ^= 1;
+        n.map[0] = s->replaced ? s->ended : s->map[0];
+        n.queued[0] = 0;
+        step(s, &n, x, n.replaced ? "the first node is replaced" : "the first node is readmitted");
+        n = *s;
+    }
+    n.replaced = 0;
     n.members ^= 1;
     if (n.members == ALL_NODES && !(off & OFF_PURGE)) {
         n.map[0] = s->ended;

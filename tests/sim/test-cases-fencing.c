@@ -9,6 +9,8 @@
 
 #include "client/inodes/inodes.h"
 #include "common/env/takeover_memory.h"
+#include "meta/fsm/fsm.h"
+#include "sim/lost_data.h"
 #include "sim/nemesis.h"
 #include "sim/scene.h"
 
@@ -68,6 +70,13 @@ static void write_all(struct actor *a)
 {
     for (unsigned k = 0; k < FILES; k++)
         ck_assert_int_eq(fill(a, file(k), 'b'), 0);
+}
+
+static void write_and_sync_all(struct actor *a)
+{
+    write_all(a);
+    for (unsigned k = 0; k < FILES; k++)
+        ck_assert_int_eq(a_fsync(a, file(k)), 0);
 }
 
 static void truncate_all(struct actor *a)
@@ -423,6 +432,47 @@ START_TEST(write_waits_for_a_disk)
 }
 END_TEST
 
+static bool is_unclean(uint64_t ino)
+{
+    struct wire_arena arena = {0};
+    struct attr attr;
+
+    ck_assert_int_eq(fsm_getattr(meta_server_fsm(cluster_leader(s.c)->server), 0, ino, &arena, &attr), 0);
+    wire_arena_fini(&arena);
+    return attr.data_state >= DATA_UNCLEAN;
+}
+
+/* One node has lost its rows and another its disk, so the rebuild and the reconciliation both wait for `tercet damaged accept`. */
+START_TEST(group_awaits_an_acceptance)
+{
+    struct store *corrupt, *replaced;
+    uint64_t before;
+
+    start(false, 0);
+    corrupt = &s.c->stores[0];
+    replaced = &s.c->stores[2];
+    before = cluster_store_of(s.c, replaced->id);
+    run(OLD, write_and_sync_all);
+    scene_cut(&s, OLD, true, true, true);
+    storage_server_checkpoint(corrupt->server);
+    scene_run(&s, 300);
+    store_kill(corrupt);
+    store_kill(replaced);
+    lose_rows(sim_node_disk(corrupt->node), "store");
+    sim_disk_erase(sim_node_disk(replaced->node));
+    store_boot(corrupt);
+    store_boot(replaced);
+    for (unsigned i = 0; i < 20 && cluster_store_of(s.c, replaced->id) == before; i++) {
+        scene_run(&s, 500);
+        cluster_say(s.c, replaced->id, STORE_REPLACE);
+    }
+    ck_assert_uint_ne(cluster_store_of(s.c, replaced->id), before);
+    ck_assert_int_eq(evict(it.session, 30000), 0);
+    scene_run(&s, 30000);
+    ck_assert(is_unclean(it.inos[PLAIN]) && cluster_store_holds(s.c, before));
+}
+END_TEST
+
 START_TEST(disks_are_full)
 {
     it.faults = FAULT_FULL;
@@ -442,7 +492,8 @@ int main(void)
                                   taken_lock_discards_stores_of_an_ended_process, older_servers_cannot_tell,
                                   takeover_after_the_loss, mount_is_fenced, unlock_that_nobody_heard, outage_alone_does_not_fence,
                                   buffered_changes_are_discarded, leases_lapse_first, servers_enforce_it, expired_session, replaced_session,
-                                  replaced_before_the_upgrade, late_write_to_a_partitioned_node, write_waits_for_a_disk, disks_are_full};
+                                  replaced_before_the_upgrade, late_write_to_a_partitioned_node, write_waits_for_a_disk, disks_are_full,
+                                  group_awaits_an_acceptance};
 
     return cases_run("fencing", tests, ARRAY_SIZE(tests));
 }

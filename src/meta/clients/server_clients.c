@@ -9,11 +9,12 @@
 #include "meta/clients/server_clients.h"
 
 #include "common/base/test_rules.h"
+#include "common/wire/map_work.h"
 #include "meta/fsm/fsm_evict.h"
 #include "meta/server/server_narrow.h"
 
 #define LISTED_FOR_NS (3600 * NS_PER_S) /* after the end of a session */
-#define FILES_PER_REQUEST 64u           /* Each may span every placement group. */
+#define ATTR_ITEMS 16u                  /* the work of finding an unclean file and filling in its attributes */
 
 /* ---- the list ---- */
 
@@ -109,31 +110,43 @@ bool evict_refuses(struct meta_server *s, const struct request *q)
 
 /* ---- writes that are on their way ---- */
 
-static bool holds_chunk_of(struct meta_server *s, uint64_t store, const struct attr *attr)
+/* A replaced node is not waited for, because it would never answer, and nobody reads from it. */
+static bool is_unconfirmed(struct meta_server *s, const struct fsm_store *st, uint64_t barrier)
 {
-    const struct map table = {.pg_count = fsm_genesis(s->fsm)->pg_count};
-    uint64_t chunks = (MAX(attr->reach, attr->size) + CHUNK_SIZE - 1) / CHUNK_SIZE;
+    const struct meta_store *health = store_find_health(s, st->store);
 
-    for (uint32_t k = 0; k < MIN(chunks, (uint64_t)table.pg_count); k++) {
-        const struct map_pg *pg = fsm_pg(s->fsm, chunks > table.pg_count ? k : map_pg_of(&table, attr->ino, k));
-
-        if (pg && map_is_voter(pg, store))
-            return true;
-    }
-    return false;
+    return st->state != STORE_REPLACED && (!health || health->fenced_epoch < barrier);
 }
 
-/* Returns a node that has not confirmed the map @barrier, or NULL. With @attr, only the replicas of that file count. */
-static const struct fsm_store *unconfirmed_node(struct meta_server *s, uint64_t barrier, const struct attr *attr)
+static bool all_confirmed(struct meta_server *s, uint64_t barrier)
 {
     uint32_t n;
     const struct fsm_store *stores = fsm_stores(s->fsm, &n);
 
     for (uint32_t i = 0; i < n; i++) {
-        const struct meta_store *health = store_find_health(s, stores[i].store);
+        if (is_unconfirmed(s, &stores[i], barrier))
+            return false;
+    }
+    return true;
+}
 
-        if ((!health || health->fenced_epoch < barrier) && (!attr || holds_chunk_of(s, stores[i].store, attr)))
-            return &stores[i];
+/* Returns a replica of the file that has not confirmed the map @barrier, or NULL. */
+static const struct fsm_store *unconfirmed_replica(struct meta_server *s, uint64_t barrier, const struct attr *attr)
+{
+    const struct map table = {.pg_count = fsm_genesis(s->fsm)->pg_count};
+    const uint64_t chunks = (MAX(attr->reach, attr->size) + CHUNK_SIZE - 1) / CHUNK_SIZE;
+    const uint32_t groups = fsm_has_table(s->fsm) ? (uint32_t)MIN(chunks, (uint64_t)table.pg_count) : 0;
+
+    count_table_pass(groups, fsm_genesis(s->fsm)->n);
+    for (uint32_t k = 0; k < groups; k++) {
+        const struct map_pg *pg = fsm_pg(s->fsm, chunks > table.pg_count ? k : map_pg_of(&table, attr->ino, k));
+
+        for (unsigned v = 0; v < pg->n + pg->n_next; v++) {
+            const struct fsm_store *st = fsm_store(s->fsm, v < pg->n ? pg->voters[v] : pg->next[v - pg->n]);
+
+            if (st && is_unconfirmed(s, st, barrier))
+                return st;
+        }
     }
     return NULL;
 }
@@ -142,8 +155,9 @@ static const struct fsm_store *unconfirmed_node(struct meta_server *s, uint64_t 
 static int check_files(struct meta_server *s, uint64_t dir, struct evict_progress *p)
 {
     struct fsm_unclean_cursor at = {.phase = p->at_phase, .session = p->at_session, .ino = p->at_file};
+    const struct work_budget budget = work_budget();
 
-    for (unsigned n = 0; n < FILES_PER_REQUEST; n++) {
+    while (work_left(&budget)) {
         const struct fsm_store *node;
         struct attr attr;
         uint64_t ino;
@@ -153,10 +167,11 @@ static int check_files(struct meta_server *s, uint64_t dir, struct evict_progres
             p->stage = EVICT_DONE;
             break;
         }
+        work_count(WORK_ITEMS, ATTR_ITEMS);
         r = fsm_getattr(s->fsm, 0, ino, &s->arena, &attr);
         if (r < 0)
             return r;
-        node = !dir || fsm_is_below(s->fsm, ino, dir) ? unconfirmed_node(s, p->barrier, &attr) : NULL;
+        node = !dir || fsm_is_below(s->fsm, ino, dir) ? unconfirmed_replica(s, p->barrier, &attr) : NULL;
         if (node) {
             p->node = node->node;
             recovery_hurry(s, ino); /* If the node is down, this takes it out of the file's placement groups. */
@@ -171,7 +186,7 @@ static int check_files(struct meta_server *s, uint64_t dir, struct evict_progres
 
 int late_writes_fence(struct meta_server *s, uint64_t dir, struct evict_progress *p)
 {
-    if (unconfirmed_node(s, p->barrier, NULL) && TC_RULE(EVICT_NODES))
+    if (!all_confirmed(s, p->barrier) && TC_RULE(EVICT_NODES))
         return check_files(s, dir, p);
     p->stage = EVICT_DONE;
     return 0;

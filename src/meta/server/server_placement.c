@@ -457,6 +457,7 @@ bool placement_narrow(struct meta_server *s, uint64_t ino, uint32_t chunks, uint
     if (!fsm_has_table(s->fsm) || !TC_RULE(NARROW))
         return false;
     seen = tc_calloc(table.pg_count, 1);
+    count_table_pass(MIN(chunks, table.pg_count), fsm_genesis(s->fsm)->n);
     for (uint32_t k = 0; k < MIN(chunks, table.pg_count) && m.groups < ENTRY_GROUPS_MAX; k++) {
         uint32_t i = all ? k : map_pg_of(&table, ino, k);
 

@@ -17,6 +17,7 @@
 #define RECONCILE_TIMEOUT_NS (10 * NS_PER_S)
 #define NARROW_AFTER_NS (60 * NS_PER_S) /* If nobody waits for the file, a node has this long to restart (PROTOCOL 6.11). */
 #define WINDOW 1024u
+#define SWEEP_FILES 32u /* in one tick, as far as the work budget allows: each may span every placement group */
 
 struct recovery {
     uint64_t ino;
@@ -286,15 +287,15 @@ void recovery_hurry(struct meta_server *s, uint64_t ino)
 void recovery_tick(struct meta_server *s)
 {
     struct lead *l = s->lead;
-    uint64_t inos[32], now = env_now(s->env);
-    uint32_t n;
+    const struct work_budget budget = work_budget();
+    uint64_t ino, now = env_now(s->env);
+    uint32_t n = 0;
 
     if (now < l->sweep_at || HASH_COUNT(l->recoveries) >= RECOVERIES_MAX)
         return;
-    n = fsm_unclean(s->fsm, &l->sweep, inos, ARRAY_SIZE(inos));
+    for (; n < SWEEP_FILES && work_left(&budget) && fsm_unclean(s->fsm, &l->sweep, &ino, 1); n++)
+        sweep_one(s, ino, NARROW_AFTER_NS);
     l->unclean_seen += n;
-    for (uint32_t i = 0; i < n; i++)
-        sweep_one(s, inos[i], NARROW_AFTER_NS);
     if (n == 0) { /* the end: from the start again, in a while */
         l->sweep = (struct fsm_unclean_cursor){0};
         l->unclean_count = l->unclean_seen;
