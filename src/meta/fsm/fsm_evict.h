@@ -11,6 +11,10 @@ struct session;
 
 /* The number by which the client of @s is known across its sessions. */
 uint64_t origin_of(const struct session *s);
+/* These keep the list of each client's sessions, to which @s is added once its origin is set. */
+void origin_add(struct fsm *f, struct session *s);
+void origin_remove(struct fsm *f, struct session *s);
+void origins_unload(struct fsm *f);
 /* Whether a session that replaces @s has restrictions to inherit, however late it is opened. */
 bool session_is_remembered(const struct session *s);
 /* Returns the first live session of @client above @after that is not read-only, or 0. */

@@ -253,6 +253,7 @@ struct session {
     uint64_t kept[FSM_SEQ_WINDOW / 64]; /* bit seq % window: a reply is kept */
     struct stream stream;
     struct session *prev, *next; /* in fsm.live, while it is live */
+    struct session *client_prev, *client_next; /* those with the same origin (fsm_evict.c) */
     UT_hash_handle hh;
 };
 
@@ -304,6 +305,7 @@ struct fsm {
     struct expiry_horizon expiry;
     struct session *sessions; /* in ascending order of ids */
     struct session *live;     /* those that have not ended, in the same order */
+    struct origin *origins;   /* all of them again, by their clients (fsm_evict.c) */
     uint64_t n_live, n_remembered; /* session_is_remembered() */
     struct queue *queues;     /* fsm_queues.c */
     struct fsm_store *stores; /* in ascending order of ids */

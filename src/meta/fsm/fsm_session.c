@@ -103,6 +103,7 @@ static struct session *session_new(struct fsm *f, uint64_t id)
 /* Adds the new session @s, whose fields are complete, to the list and the counters. */
 static void session_enter(struct fsm *f, struct session *s)
 {
+    origin_add(f, s);
     f->n_remembered += session_is_remembered(s);
     if (s->state != FSM_SESSION_LIVE)
         return;
@@ -304,6 +305,7 @@ void session_unload(struct fsm *f)
         HASH_DEL(f->sessions, s);
         free(s);
     }
+    origins_unload(f);
     f->live = NULL;
     f->n_live = f->n_remembered = 0;
 }
@@ -518,6 +520,7 @@ int op_session_forget(struct fsm *f, const struct cmd_sessions *cmd)
         row_del(f, key_u64(TAB_NONCE, s->nonce));
         row_del(f, key_u64(TAB_SESSION, s->id));
         f->n_remembered -= session_is_remembered(s);
+        origin_remove(f, s);
         HASH_DEL(f->sessions, s);
         free(s);
     }
