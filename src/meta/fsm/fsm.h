@@ -29,6 +29,7 @@
 #define FSM_XATTR_NAME_MAX 255u
 #define FSM_XATTR_VALUE_MAX 65536u
 #define FSM_XATTR_TOTAL_MAX (1u << 20)
+#define FSM_XATTRS_MAX 4096u /* of one inode, from LEVEL_POSIX, because one step lists or copies them all */
 #define FSM_REACH_MIN (UINT64_C(64) << 20)
 
 struct fsm;

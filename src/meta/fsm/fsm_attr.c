@@ -204,6 +204,29 @@ void xattrs_copy(struct fsm *f, const struct inode *from, struct inode *to)
     row_iter_end(f, it);
 }
 
+bool xattrs_reap(struct fsm *f, struct inode *in)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it;
+
+    if (in->xattrs <= REAP_XATTRS || fsm_level(f) < LEVEL_POSIX)
+        return true;
+    it = row_iter(f, &bounds, key_u64(TAB_XATTR, in->ino), key_u64(TAB_XATTR, in->ino + 1));
+    for (uint32_t n = 0; n < REAP_XATTRS; n++, kv_iter_next(it)) {
+        struct slice key;
+
+        if (!kv_iter_valid(it)) { /* The count was too high, which must not keep the orphan forever. */
+            in->xattrs = in->xattr_bytes = 0;
+            inode_dirty(f, in);
+            break;
+        }
+        key = kv_iter_key(it);
+        xattr_drop(f, in, (struct wire_str){(const char *)key.data + 9, (uint32_t)(key.len - 9)}, kv_iter_value(it).len);
+    }
+    row_iter_end(f, it);
+    return false;
+}
+
 static bool name_is(struct wire_str name, const char *s)
 {
     return name.n == strlen(s) && !memcmp(name.p, s, name.n);
@@ -286,6 +309,8 @@ int op_setxattr(struct fsm *f, const struct setxattr_req *req)
         return -TC_E_NODATA;
     if (!drop && in->xattr_bytes - (had ? old_len : 0) + (had ? 0 : req->name.n) + req->value.n >
                      FSM_XATTR_TOTAL_MAX)
+        return -TC_E_NOSPC;
+    if (!drop && !had && in->xattrs >= FSM_XATTRS_MAX && fsm_level(f) >= LEVEL_POSIX)
         return -TC_E_NOSPC;
     in->mode = mode;
     if (!drop)

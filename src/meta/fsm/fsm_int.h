@@ -38,6 +38,7 @@
 #define FSM_CACHE_VISITS 64u
 #define FSM_COOKIE_MIN 16u
 #define COOKIE_HAS_MARKS 1u /* From LEVEL_BOUNDED, a directory that has ever had the mark of a removed slot has one here too. */
+#define REAP_XATTRS 256u    /* From LEVEL_POSIX, one entry deletes so many extended attributes of an orphan. */
 #define HINT_SHIFT 47 /* of a cookie's 63 bits a file knows the upper 16 */
 
 /* First bytes of the keys. */
@@ -597,6 +598,8 @@ int op_setattr(struct fsm *f, const struct setattr_req *req, const struct stream
 int op_setxattr(struct fsm *f, const struct setxattr_req *req);
 int op_removexattr(struct fsm *f, const struct removexattr_req *req);
 void xattrs_copy(struct fsm *f, const struct inode *from, struct inode *to); /* @to is new */
+/* Returns true if the orphan @in has few enough extended attributes to be deleted with it. Otherwise this deletes some. */
+bool xattrs_reap(struct fsm *f, struct inode *in);
 bool has_capabilities(struct fsm *f, const struct inode *in);
 void xattr_set(struct fsm *f, struct inode *in, struct wire_str name, struct wire_bin value,
                bool had, size_t old_len);

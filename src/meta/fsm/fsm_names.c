@@ -474,7 +474,7 @@ int op_reap(struct fsm *f, const struct cmd_reap *cmd)
             continue;
         }
         if (!in || in->nlink > 0 || in->trash.names || in->version || (lease_held(f, in) && !lease_dead(f, in)) ||
-            !trash_emptied(f, in, &names))
+            !trash_emptied(f, in, &names) || !xattrs_reap(f, in))
             continue;
         salvage_note(f, in);
         reach = inode_reach(in);

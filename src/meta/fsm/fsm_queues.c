@@ -172,7 +172,8 @@ uint64_t fsm_reap_rows(struct fsm *f, uint64_t ino)
 {
     const uint64_t per_inode = f->snapshots ? 24 : 6; /* With snapshots, pre-images are looked up and saved too. */
     const struct inode *in = fsm_inode_get(f, ino);
-    uint64_t names = trash_step_names(f), rows = per_inode * (in ? 1 + (uint64_t)in->xattrs : 1);
+    const uint64_t xattrs = !in ? 0 : fsm_level(f) >= LEVEL_POSIX ? MIN(in->xattrs, REAP_XATTRS) : in->xattrs;
+    uint64_t names = trash_step_names(f), rows = per_inode * (1 + xattrs);
 
     f->io_error = 0;
     if (in && S_ISDIR(in->mode)) /* An entry releases only so many names, and they are reckoned to take its whole budget. */
