@@ -243,6 +243,8 @@ int op_link(struct fsm *f, const struct link_req *req, const struct stream_op *b
         r = protected_link_check(f, in, op.inodes[NS_DIR]);
     if (r == 0 && !batched)
         r = quota_link(f, in, op.inodes[NS_DIR]);
+    if (r == 0 && !batched)
+        r = quota_link_count(f, in, in->home, op.inodes[NS_DIR], in->nlink + 1);
     return r < 0 ? r : names_finish(f, req->ctx.session, &op, batched);
 }
 
@@ -391,6 +393,10 @@ static int rename_check(struct fsm *f, const struct rename_req *req, struct name
     }
     if (r == 0 && op->plan.n && !batched)
         r = quota_move(f, op->inodes[NS_INODE], op->inodes[NS_DIR], op->inodes[NS_REPLACED], op->inodes[NS_DIR2], exchange);
+    if (r == 0 && op->plan.n && !batched)
+        r = quota_link_count(f, op->inodes[NS_INODE], op->inodes[NS_DIR]->ino, op->inodes[NS_DIR2], op->inodes[NS_INODE]->nlink);
+    if (r == 0 && op->plan.n && !batched && exchange)
+        r = quota_link_count(f, op->inodes[NS_REPLACED], op->inodes[NS_DIR2]->ino, op->inodes[NS_DIR], op->inodes[NS_REPLACED]->nlink);
     return r;
 }
 

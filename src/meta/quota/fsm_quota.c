@@ -271,6 +271,13 @@ unsigned quota_depth(struct fsm *f, uint64_t dir)
     return n;
 }
 
+int quota_link_count(struct fsm *f, const struct inode *in, uint64_t from, const struct inode *to, uint32_t links)
+{
+    if (links <= QUOTA_LINKS_MAX || S_ISDIR(in->mode) || !f->quota->n || fsm_level(f) < LEVEL_POSIX)
+        return 0;
+    return quota_depth(f, to->ino) < quota_depth(f, from) ? -TC_E_MLINK : 0;
+}
+
 /* Returns the usage that moves with a name of @in. A file under a write lease may already be as large as its reach. */
 static struct fsm_below weight(struct fsm *f, const struct inode *in)
 {

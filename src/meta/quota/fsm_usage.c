@@ -324,16 +324,17 @@ void usage_home_move(struct fsm *f, struct inode *in, uint64_t dir)
 
 /*
  * Chooses the home that follows @old, and moves it to the front of the list. It must not be below a quota that did not count the file
- * (quota_link()). For the same reason no link is below more quotas than @old, which ends the search early. No budget ends
- * it, because the file would then leave a quota in which it still has a link. NLINK_MAX is its only bound.
+ * (quota_link()). For the same reason no link is below more quotas than @old, which ends the search early. It has to reach
+ * such a link, or the file would leave a quota in which it still has one, so quota_link_count() limits the others.
  */
 static uint64_t place_next(struct fsm *f, const struct inode *in, uint64_t first, uint64_t old)
 {
     const unsigned most = fsm_level(f) >= LEVEL_BOUNDED && f->quota->n ? quota_depth(f, old) : UINT_MAX;
+    uint32_t left = fsm_level(f) >= LEVEL_POSIX ? QUOTA_LINKS_MAX : UINT32_MAX;
     uint64_t best = first;
     unsigned depth = 0;
 
-    for (uint64_t dir = f->quota->n ? first : 0; dir && depth < most; dir = place_get(f, in, dir).next) {
+    for (uint64_t dir = f->quota->n ? first : 0; dir && depth < most && left-- > 0; dir = place_get(f, in, dir).next) {
         unsigned d = quota_depth(f, dir);
 
         best = d > depth ? dir : best;

@@ -102,6 +102,7 @@ void usage_level(struct fsm *f, uint32_t level);
 int op_usage(struct fsm *f, const struct cmd_usage *cmd);
 #define USAGE_SUMS_MAX 32u    /* More pending changes than this are propagated. */
 #define USAGE_SUMS_STORED 255u /* The meta row counts them in one byte. */
+#define QUOTA_LINKS_MAX 4096u /* of a file with links outside its quota, because one step searches them for a new home */
 #define USAGE_SUM_BYTES 32u
 #define USAGE_ROOM (USAGE_SUMS_STORED * USAGE_SUM_BYTES + 1)
 /* Appends the usage changes that have not been added to their directories yet to the meta row. */
@@ -153,6 +154,8 @@ int quota_back(struct fsm *f, const struct inode *in, const struct inode *to);
 void quota_restored(struct fsm *f, struct inode *in, const struct inode *dir, const struct inode *to);
 /* Returns XDEV if a hard link to @in in @dir would be below a quota that does not count the file. */
 int quota_link(struct fsm *f, const struct inode *in, const struct inode *dir);
+/* Returns MLINK if a link of @in in @to would be outside a quota of the directory @from, and the file has too many @links for that. */
+int quota_link_count(struct fsm *f, const struct inode *in, uint64_t from, const struct inode *to, uint32_t links);
 int op_quota_release(struct fsm *f, const struct cmd_reap *cmd);
 /* Call this after @in has been moved into @to. */
 void quota_enters(struct fsm *f, const struct inode *in, const struct inode *to);
