@@ -36,6 +36,7 @@ enum tree_state trash_mark_get(struct fsm *f, uint64_t top, struct tree_mark *re
     ret->removed = get_u64(&g);
     ret->stepped = get_u64(&g);
     ret->refused = get_u64(&g);
+    ret->at = g.p < g.end ? get_u64(&g) : 0;
     kv_value_free(&row);
     if (g.bad)
         io_fail(f, -TC_E_DAMAGED);
@@ -44,7 +45,7 @@ enum tree_state trash_mark_get(struct fsm *f, uint64_t top, struct tree_mark *re
 
 void trash_mark_put(struct fsm *f, uint64_t top, const struct tree_mark *mark)
 {
-    uint8_t row[2 + 3 * 8];
+    uint8_t row[2 + 4 * 8];
     struct rowbuf b = {row, row + sizeof(row), false};
 
     if (fsm_level(f) < LEVEL_SAFEGUARDS)
@@ -54,7 +55,9 @@ void trash_mark_put(struct fsm *f, uint64_t top, const struct tree_mark *mark)
     put_u64(&b, mark->removed);
     put_u64(&b, mark->stepped);
     put_u64(&b, mark->refused);
-    row_put(f, key_trash(TRASH_MARKS, top, 0), row, sizeof(row));
+    if (mark->at)
+        put_u64(&b, mark->at);
+    row_put(f, key_trash(TRASH_MARKS, top, 0), row, (size_t)(b.p - row));
 }
 
 void trash_mark_drop(struct fsm *f, uint64_t top)
@@ -138,11 +141,23 @@ static bool is_delegated(struct fsm *f, const struct inode *dir)
     return true;
 }
 
-/* Deletes entries below @top, depth first. Returns how many. */
-static uint32_t entries_delete(struct fsm *f, struct inode *top, uint64_t removed)
+/* The directory at which the last step ended, if that is still in the tree. */
+static struct inode *resume_dir(struct fsm *f, struct inode *top, const struct tree_mark *mark)
 {
-    struct inode *dir = top;
-    uint64_t *cookies = tc_calloc(1, sizeof(*cookies)); /* the position in each directory from @top down to @dir */
+    struct inode *dir = mark->at ? fsm_inode_get(f, mark->at) : NULL;
+
+    return dir && dir->nlink && trash_top_of(f, dir->ino) == top ? dir : top;
+}
+
+/*
+ * Deletes entries below @top, depth first, and returns whether it has made progress. From LEVEL_POSIX, entering a directory counts like a
+ * deletion, and the next step continues where this one has ended.
+ */
+static bool entries_delete(struct fsm *f, struct inode *top, struct tree_mark *mark)
+{
+    const bool resumes = fsm_level(f) >= LEVEL_POSIX;
+    struct inode *dir = resume_dir(f, top, mark);
+    uint64_t *cookies = tc_calloc(1, sizeof(*cookies)); /* the position in each directory from the highest so far down to @dir */
     uint32_t n = 0, depth = 0;
 
     while (n < trash_step_names(f) && top->size && !f->io_error) {
@@ -154,21 +169,26 @@ static uint32_t entries_delete(struct fsm *f, struct inode *top, uint64_t remove
             io_fail(f, -TC_E_DAMAGED);
         } else if (!in) {
             dir = fsm_inode_get(f, dir->parent);
-            depth--;
-        } else if (S_ISDIR(in->mode) && is_delegated(f, in)) {
+            if (depth)
+                depth--;
+            else
+                cookies[0] = 0;
+        } else if ((resumes && is_delegated(f, dir)) || (S_ISDIR(in->mode) && is_delegated(f, in))) {
             break;
         } else if (S_ISDIR(in->mode) && in->size) {
             dir = in;
             cookies = tc_realloc(cookies, (++depth + 1) * sizeof(*cookies));
             cookies[depth] = 0;
+            n += resumes;
         } else {
-            database_delete(f, dir, journal_name_parse(name, in->mode), removed);
-            entry_delete(f, &(struct dentry){.dir = dir, .cookie = cookies[depth]++, .name = name}, in, removed);
+            database_delete(f, dir, journal_name_parse(name, in->mode), mark->removed);
+            entry_delete(f, &(struct dentry){.dir = dir, .cookie = cookies[depth]++, .name = name}, in, mark->removed);
             n++;
         }
     }
     free(cookies);
-    return n;
+    mark->at = resumes && dir ? dir->ino : 0;
+    return n > 0;
 }
 
 /* The trash item of @top stays, and leads to an ordinary deleted directory from now on. */
@@ -191,7 +211,7 @@ static int step(struct fsm *f, struct inode *top, struct tree_mark *mark)
 {
     if (!trash_parts_stay(f, top)) {
         pending_begin(f); /* until usage_finish() */
-        if (is_delegated(f, top) || (top->size && entries_delete(f, top, mark->removed) == 0))
+        if (is_delegated(f, top) || (top->size && !entries_delete(f, top, mark)))
             return -TC_E_LEASE_CONFLICT;
         if (top->size == 0) {
             top_delete(f, top);

@@ -65,6 +65,7 @@ struct tree_mark {
     uint64_t removed; /* when the tree was deleted */
     uint64_t stepped; /* when a client last worked on it */
     uint64_t refused; /* the session that gets DQUOT once the tree has been dismantled, or 0 */
+    uint64_t at;      /* from LEVEL_POSIX, the directory in which the dismantling continues; 0: the top */
 };
 enum tree_state trash_mark_get(struct fsm *f, uint64_t top, struct tree_mark *ret);
 void trash_mark_put(struct fsm *f, uint64_t top, const struct tree_mark *mark);
