@@ -11,6 +11,7 @@
 #include "common/base/log.h"
 #include "common/base/work.h"
 #include "meta/snapshot/diff.h"
+#include "meta/snapshot/snapshot.h"
 #include "unit/op-batch.h"
 
 static uint64_t dir;
@@ -556,6 +557,32 @@ START_TEST(deep_tree_is_walked_once)
 }
 END_TEST
 
+/* The leader continues the lookup by itself, so the client sees one request and one reply. */
+START_TEST(lookup_takes_several_steps)
+{
+    uint64_t bottom;
+    struct entry_res res;
+    struct lookup_req req = {.name = wire_str_of("now")};
+
+    raise_level(LEVEL_BOUNDED);
+    make_top();
+    bottom = dir;
+    for (unsigned depth = 0; depth < 1500; depth++) {
+        struct make_req make = {.ctx.watermark = A->seq, .parent = bottom, .name = wire_str_of("deep"), .mode = S_IFDIR | 0755};
+
+        ck_assert_int_eq(ASK(A, MSG_MAKE, make_req, make, entry_res, &res), 0);
+        bottom = res.attr.ino;
+    }
+    ck_assert_int_eq(snapshot(B, "now", false, NULL), 0);
+    req.parent = view_ino(0, bottom);
+    (void)work_peak_take();
+    expect(B, post(B, MSG_LOOKUP, &lookup_req_schema, &req));
+    ck_assert_int_eq(await_answer(B, &entry_res_schema, &res, 100), 0);
+    ck_assert(res.has_attr && ino_count(res.attr.ino) == bottom);
+    ck_assert_uint_le(work_units((struct work[]){work_peak_take()}), (uint64_t)2 * WORK_BUDGET);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("snapshot");
@@ -586,6 +613,7 @@ int main(void)
     tcase_add_checked_fixture(c, setup, teardown);
     tcase_set_timeout(c, 60);
     tcase_add_loop_test(c, deep_tree_is_walked_once, 0, 2);
+    tcase_add_test(c, lookup_takes_several_steps);
     suite_add_tcase(suite, c);
     r = srunner_create(suite);
     srunner_run_all(r, CK_ENV);

@@ -183,7 +183,7 @@ TC_MUST_CHECK int fsm_getattr(struct fsm *f, uint64_t session, uint64_t ino, str
 /* Where the directory @ino is, for people: @was, if that still leads there. */
 struct wire_str fsm_path(struct fsm *f, uint64_t ino, struct wire_str was, struct wire_arena *a);
 /* NOENT, NOTDIR, NAMETOOLONG, INVAL, STALE (no such directory). @ret_dir may be NULL; it is set on
- * NOENT, too. */
+ * NOENT, too. In `.snapshots`, AGAIN means that the work budget has ended, and that a later step gets further. */
 TC_MUST_CHECK int fsm_lookup(struct fsm *f, uint64_t session, uint64_t parent, struct wire_str name,
                              struct wire_arena *a, struct attr *ret_attr, struct attr *ret_dir);
 /* The same without attributes: for queues. *ret_mode gets the S_IFMT bits. */

@@ -27,6 +27,12 @@ static void op_unready(struct leases *l, struct lease_op *op)
     DL_DELETE(l->ready, op);
 }
 
+void lease_op_yield(struct leases *l, struct lease_op *op)
+{
+    ASSERT(op->waits == 0);
+    op_ready(l, op);
+}
+
 struct lease_op *lease_ready_next(struct leases *l)
 {
     struct lease_op *op = l->ready;

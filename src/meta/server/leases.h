@@ -246,6 +246,8 @@ void lease_op_bypass(struct leases *l, struct lease_op *op);
 void lease_overtake(struct leases *l, const struct lease_session *s, uint64_t ino);
 /* Out of all queues and waits, IDLE and empty. Whoever may go on is on the ready list. */
 void lease_op_finish(struct leases *l, struct lease_op *op);
+/* Puts @op, which waits for nothing, at the end of the ready list, so that it continues in a later step. */
+void lease_op_yield(struct leases *l, struct lease_op *op);
 /* The next operation that may have to move (admissible, or its waits are over); NULL: none. */
 struct lease_op *lease_ready_next(struct leases *l);
 

@@ -90,6 +90,8 @@ static bool lookup(struct meta_server *s, const struct request *q)
     struct entry_res res = {.has_dir = true, .replica_time = fsm_clock(s->fsm)};
     int r = fsm_lookup(s->fsm, q->ctx->session, req->parent, req->name, &s->arena, &res.attr, &res.dir);
 
+    if (r == -TC_E_AGAIN)
+        return false; /* The leader continues a lookup that takes several steps. */
     res.has_attr = r == 0;
     res.negative = r == -TC_E_NOENT;
     res.change = res.dir.change;

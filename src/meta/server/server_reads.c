@@ -153,6 +153,12 @@ static void lookup(struct meta_server *s, struct request *q, struct meta_session
     int r;
 
     r = fsm_lookup(s->fsm, q->ctx->session, req->parent, req->name, &s->arena, &res.attr, &res.dir);
+    if (r == -TC_E_AGAIN) {
+        if (read_op(s, q))
+            lease_op_yield(s->lead->leases, &q->op->lease);
+        server_turn(s);
+        return;
+    }
     if (r < 0 && r != -TC_E_NOENT) {
         read_done(s, q, r, NULL, NULL);
         return;

@@ -24,7 +24,7 @@ struct location {
 /* The directory itself or one of its ancestors, if it has snapshots. */
 struct source {
     const struct snap_dir *dir;
-    uint32_t distance;
+    uint32_t distance; /* only for their order: plain directories are not counted */
     struct { /* the last answer of has_dir(), and the snapshots of this directory to which it applies */
         uint32_t from, until;
         bool shows_shares, contains;
@@ -185,7 +185,7 @@ static void sources_find(struct visible *v)
     const struct inode *in = f->snapshots ? fsm_inode_get(f, v->dir) : NULL;
 
     v->sources = tc_calloc(f->snapshots ? HASH_COUNT(f->past->dirs) + 1 : 1, sizeof(*v->sources));
-    for (uint32_t distance = 0; in; in = in->ino == INO_ROOT ? NULL : fsm_inode_get(f, in->parent), distance++) {
+    for (uint32_t distance = 0; in; in = in->ino == INO_ROOT ? NULL : dir_skip(f, fsm_inode_get(f, in->parent), 0), distance++) {
         const struct snap_dir *d = snapshots_of_dir(f->past, in->ino);
 
         work_count(WORK_ITEMS, 1);
@@ -280,20 +280,25 @@ bool visible_ended(const struct visible *v, uint32_t cursor)
     return v->n == 0 || cursor >= v->by_number[v->n - 1].snapshot->k;
 }
 
-/* Finds the snapshot that @dir shows under @name. */
-static const struct snapshot *list_find(struct fsm *f, uint64_t dir, struct wire_str name)
+/* Finds the snapshot that @dir shows under @name. Errors: NOENT, and AGAIN if the walk has paused. */
+static int list_find(struct fsm *f, uint64_t dir, struct wire_str name, const struct snapshot **ret)
 {
-    struct visible v = {.f = f, .dir = dir};
+    struct work_budget budget;
+    struct visible v = {.f = f, .dir = dir, .budget = &budget};
     const struct snapshot *found = NULL;
 
     sources_find(&v);
-    for (uint32_t i = 0; i < v.n_sources && !found; i++) {
+    budget = work_budget();
+    for (uint32_t i = 0; i < v.n_sources && !found && !v.paused; i++) {
         const struct candidate c = {snapshot_find(f->past, v.sources[i].dir->ino, name), &v.sources[i]};
 
         found = c.snapshot && has_dir(&v, &c) ? c.snapshot : NULL;
     }
     free(v.sources);
-    return found;
+    if (!found)
+        return v.paused ? -TC_E_AGAIN : -TC_E_NOENT;
+    *ret = found;
+    return 0;
 }
 
 /* ---- requests ---- */
@@ -341,14 +346,17 @@ int view_list_lookup(struct fsm *f, uint64_t session, uint64_t ino, struct wire_
                      struct attr *ret_dir)
 {
     const struct inode *dir = list_dir(f, ino), *in;
-    const struct snapshot *s;
+    const struct snapshot *s = NULL;
+    int r;
 
     if (!dir)
         return -TC_E_STALE;
     if (ret_dir)
         list_attr(f, dir, ret_dir);
-    s = list_find(f, dir->ino, name);
-    in = s ? fsm_inode_get(f, view_ino(s->slot, ino)) : NULL;
+    r = list_find(f, dir->ino, name, &s);
+    if (r < 0)
+        return r;
+    in = fsm_inode_get(f, view_ino(s->slot, ino));
     if (!in)
         return -TC_E_NOENT;
     attr_fill(f, session, in, a, ret_attr);
