@@ -17,7 +17,7 @@
 #define NONE ((struct wire_u64s){0})
 #define APPLY(w, type, body, ...) world_apply(w, type, &body##_schema, &(struct body){__VA_ARGS__})
 
-enum { DEFAULT_PGS = 4096 };
+enum { DEFAULT_PGS = 4096, MOST_PGS = 65535 };
 
 /* The bits of a loop test's index. */
 enum { OWN_PLACEMENT = 1, LOAD = 2, LOAD_SNAPSHOTS = 4, WAYS = 6 };
@@ -41,7 +41,7 @@ static void enroll(struct world *w, uint64_t store, uint32_t node)
 /* Moves all groups of a table. */
 static void move(struct world *w, uint64_t layout, struct wire_u64s voters, struct wire_u64s next)
 {
-    uint64_t ids[DEFAULT_PGS];
+    static uint64_t ids[MOST_PGS];
     struct pg_move m = {.pgs = {ids, fsm_genesis(w->f)->pg_count}, .voters = voters, .next = next};
 
     for (uint32_t i = 0; i < m.pgs.n; i++)
@@ -57,7 +57,7 @@ static void world_start(struct world *w, uint32_t groups, uint32_t replicas)
     world_open(w, false);
     OK(APPLY(w, CMD_GENESIS, genesis, .cluster = {id, 16}, .n = replicas, .w = 2, .r = 2, .pg_count = groups, .siphash_key = {id, 16},
              .time = w->now, .stores = 3, .root_mode = 0755, .members = {&member, 1}));
-    OK(APPLY(w, CMD_LEVEL, cmd_level, .level = LEVEL_SAFEGUARDS));
+    OK(APPLY(w, CMD_LEVEL, cmd_level, .level = groups > DEFAULT_PGS ? LEVEL_BOUNDED : LEVEL_SAFEGUARDS));
     for (uint32_t node = 1; node <= 3; node++)
         enroll(w, node, node);
     move(w, 0, replicas == 3 ? SET(1, 2, 3) : SET(1, 2), NONE);
@@ -342,6 +342,19 @@ START_TEST(largest_tables)
 }
 END_TEST
 
+START_TEST(most_placement_groups)
+{
+    start(MOST_PGS, 3);
+    for (uint32_t i = 0; i < 2 * LAYOUTS_MAX; i++)
+        define(i < LAYOUTS_MAX ? &live : &saved, "a", 5 + i % 2, SET(1, 2, 3, 4, 5, 6, 7));
+    enroll(&live, 30, 3);
+    restore(_i);
+    assert_classes_of(newest);
+    ck_assert_uint_lt(restore_bytes, REPLICA_ENTRY_MAX / 4 * 3);
+    ck_assert_uint_lt(restore_work, WORK_STEP_MAX);
+}
+END_TEST
+
 static bool is_not_in(const void *silent, const char *endpoint)
 {
     return !strchr(silent, endpoint[0] - 'a' + '0');
@@ -440,6 +453,7 @@ int main(void)
     tcase_add_test(tc, pause_keeps_closed_layouts);
     tcase_add_test(tc, resume_names_its_pause);
     tcase_add_test(tc, largest_tables);
+    tcase_add_loop_test(tc, most_placement_groups, 0, WAYS);
     tcase_add_loop_test(tc, silent_holders, 0, 5);
     tcase_add_loop_test(tc, abandoned_nodes_leave_vacancies, 0, WAYS);
     suite_add_tcase(s, tc);

@@ -5,7 +5,7 @@
  */
 #include "meta/fsm/fsm_int.h"
 
-#include "common/base/work.h"
+#include "common/wire/map_work.h"
 #include "meta/fsm/fsm_replication.h"
 
 #define PAGE_KEY (UINT64_C(1) << 32) /* added to the number of a page, in its key */
@@ -128,7 +128,7 @@ void pg_pages_flush(struct fsm *f)
             row[len] = (uint8_t)pg_encode(f, i, row + len + 1);
             len += 1U + row[len];
         }
-        work_count(WORK_GROUPS, PAGE_GROUPS);
+        count_table_pass(PAGE_GROUPS, f->genesis.n);
         row_put(f, key_u64(TAB_PG, PAGE_KEY + page), row, len);
     }
 }
