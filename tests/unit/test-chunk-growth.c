@@ -17,7 +17,7 @@
 #define GROUPS_MAX 65535u
 
 static struct lone_store s;
-static uint32_t groups, in_flight;
+static uint32_t groups, in_flight, written_block;
 
 static void start(void)
 {
@@ -63,7 +63,7 @@ static void written(struct chunk_write_op *op)
     in_flight--;
 }
 
-/* Writes the first block of @n chunks that are @stride apart, in generation @gen. */
+/* Writes the block `written_block` of @n chunks that are @stride apart, in generation @gen. */
 static void write_chunks(uint32_t first, uint32_t n, uint32_t stride, uint32_t gen)
 {
     const uint64_t epoch = (uint64_t)gen << EPOCH_GEN_SHIFT | 1;
@@ -78,8 +78,9 @@ static void write_chunks(uint32_t first, uint32_t n, uint32_t stride, uint32_t g
         put32(op.payload->data, gen + 1);
         put64(sum, block_sum(op.payload->data));
         for (; op.n < ARRAY_SIZE(items) && done < n; done++)
-            items[op.n++] = (struct chunk_write){.key = chunk_key_of(INO, first + done * stride, groups), .count = 1, .vepoch = epoch,
-                                                 .vseq = 1, .pair = {epoch, 1, 1, 1}, .sums = sum, .data = op.payload->data};
+            items[op.n++] = (struct chunk_write){.key = chunk_key_of(INO, first + done * stride, groups), .first = written_block,
+                                                 .count = 1, .vepoch = epoch, .vseq = 1, .pair = {epoch, 1, 1, 1}, .sums = sum,
+                                                 .data = op.payload->data};
         in_flight++;
         chunk_store_write(s.cs, &op);
         wait_idle();
@@ -522,6 +523,52 @@ START_TEST(snapshot_read_takes_steps)
 }
 END_TEST
 
+/* Returns the work of reading the first @count blocks in the snapshot that ended generation @below - 1. */
+static uint64_t read_as_of(uint32_t count, uint32_t below)
+{
+    struct chunk_read item = {.key = chunk_key_of(INO, 0, groups), .count = count, .data = true, .below = below};
+    struct chunk_read_op op = {.items = &item, .n = 1, .done = read_done};
+    const uint64_t before = work_done();
+
+    in_flight++;
+    chunk_store_read(s.cs, &op);
+    wait_idle();
+    ck_assert(get32(op.payload->data) == below && get32(op.payload->data + BLOCK_SIZE) == 1);
+    chunk_read_op_fini(&op);
+    return work_done() - before;
+}
+
+/* The first block changes between any two of the most snapshots that there can be, and the second never. Each visit is one step. */
+START_TEST(longest_history)
+{
+    enum { GENERATIONS = 4095 };
+    struct chunk_digest listed;
+    uint32_t n = 1;
+    uint64_t before;
+    bool eof;
+
+    begin(1);
+    written_block = 1;
+    write_chunks(0, 1, 0, 0);
+    written_block = 0;
+    for (uint32_t gen = 0; gen <= GENERATIONS; gen++)
+        write_chunks(0, 1, 0, gen);
+    restart();
+    ck_assert_uint_lt(read_as_of(2, GENERATIONS), 100);
+    ck_assert_uint_le(read_as_of(BLOCKS_PER_CHUNK, GENERATIONS), WORK_STEP_MAX); /* Only the whole history shows that a hole is one. */
+    before = work_done();
+    ck_assert_int_eq(chunk_store_manifest(s.cs, 0, NULL, &listed, &n, &eof), 0);
+    ck_assert_uint_le(work_done() - before, WORK_STEP_MAX);
+    ck_assert_uint_eq(listed.blocks, GENERATIONS + 2);
+    restart();
+    (void)work_peak_take();
+    (void)trim_all((struct chunk_trim_op){.epoch = UINT64_MAX});
+    ck_assert_uint_le(work_units((struct work[]){work_peak_take()}), WORK_STEP_MAX);
+    ck_assert_uint_eq(s.cs->n_chunks, 0);
+    lone_store_fini(&s);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("chunk-growth");
@@ -541,6 +588,7 @@ int main(void)
     tcase_add_test(tc, other_groups_are_dirty);
     tcase_add_test(tc, listing_ends_with_its_budget);
     tcase_add_test(tc, snapshot_read_takes_steps);
+    tcase_add_test(tc, longest_history);
     suite_add_tcase(suite, tc);
     sr = srunner_create(suite);
     srunner_run_all(sr, CK_ENV);

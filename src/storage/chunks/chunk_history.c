@@ -282,10 +282,11 @@ void history_lost(struct chunk_store *cs, struct chunk *c, uint32_t key, uint32_
 
 /* ---- reading as of a snapshot ---- */
 
+/* Whether no history chunk up to @key can change the result. A version from the live chunk is newer than all of them. */
 static bool all_newer(const struct chunk_read *rd, uint32_t key)
 {
     for (uint32_t i = 0; i < rd->count; i++) {
-        if (rd->blocks[i].kind == RUN_NONE || (rd->blocks[i].vepoch && epoch_gen(rd->blocks[i].vepoch) < key))
+        if (rd->blocks[i].kind == RUN_NONE || (rd->from[i] && rd->blocks[i].vepoch && epoch_gen(rd->blocks[i].vepoch) < key))
             return false;
     }
     return true;
@@ -293,7 +294,7 @@ static bool all_newer(const struct chunk_read *rd, uint32_t key)
 
 static void look_at(struct chunk_read *rd, const struct chunk *c)
 {
-    work_count(WORK_ITEMS, rd->count / SCANNED_PER_UNIT);
+    work_count(WORK_ITEMS, MIN(rd->count, c->n) / SCANNED_PER_UNIT);
     for (uint32_t i = 0; i < rd->count && rd->first + i < c->n; i++) {
         struct block blk = chunk_block_get(c, rd->first + i);
         struct chunk_block *to = &rd->blocks[i];
