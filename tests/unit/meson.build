@@ -159,6 +159,10 @@ test('test-fsm-trash-cost',
   executable('test-fsm-trash-cost', 'test-fsm-trash-cost.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
+test('test-fsm-bounds',
+  executable('test-fsm-bounds', 'test-fsm-bounds.c', link_with: [fsm_world_lib], include_directories: tests_inc,
+    override_options: cold_code, dependencies: [check_dep, meta_fsm_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
 test('test-fsm-cleanup',
   executable('test-fsm-cleanup', 'test-fsm-cleanup.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),

@@ -68,6 +68,26 @@ static struct work scan(uint64_t table)
     return work_step_end();
 }
 
+/* The most tombstones that an iterator passes on its way to one row of @table. */
+static uint64_t longest_run(uint64_t table)
+{
+    const uint64_t from = htobe64(table), to = htobe64(table + 1);
+    uint64_t longest = 0;
+    struct kv_iter *it;
+
+    work_step_begin();
+    for (it = kv_iter_new(kv, NULL, slice_of(&from, 8), slice_of(&to, 8));; kv_iter_next(it)) {
+        const struct work step = work_step_end();
+
+        longest = MAX(longest, step.n[WORK_TOMBSTONES]);
+        if (!kv_iter_valid(it))
+            break;
+        work_step_begin();
+    }
+    kv_iter_free(it);
+    return longest;
+}
+
 /* Takes a checkpoint as the metadata server does, waits for its compactions, and returns the bytes that this process has written. */
 static uint64_t checkpoint(void)
 {
@@ -202,6 +222,24 @@ START_TEST(an_emptied_range_is_compacted)
 }
 END_TEST
 
+/* The metadata server takes a checkpoint after each round. A reader of the directory passes only the tombstones since the last one. */
+START_TEST(a_run_of_tombstones_does_not_grow)
+{
+    enum { ROUND = 32768, ROWS = 10 * ROUND };
+
+    store_open(true);
+    change(1, 0, ROWS, 1, 1);
+    (void)checkpoint();
+    for (uint64_t from = 0; from < ROWS; from += ROUND) {
+        change(1, from, from + ROUND, 1, 0);
+        ck_assert_uint_le(longest_run(1), WORK_STEP_MAX);
+        (void)checkpoint();
+    }
+    ck_assert_uint_eq(longest_run(1), 0);
+    store_close();
+}
+END_TEST
+
 START_TEST(scattered_deletions_are_not)
 {
     store_open(true);
@@ -246,6 +284,7 @@ int main(void)
     tcase_add_test_raise_signal(tc, a_strict_step_aborts, SIGABRT);
     tcase_add_test(tc, a_busy_task_lets_the_turn_end);
     tcase_add_test(tc, an_emptied_range_is_compacted);
+    tcase_add_test(tc, a_run_of_tombstones_does_not_grow);
     tcase_add_test(tc, scattered_deletions_are_not);
     tcase_add_test(tc, a_trickle_does_not_rewrite_the_database);
     suite_add_tcase(s, tc);
