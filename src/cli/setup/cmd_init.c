@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet init DIR: creates a new cluster with this host as its first server. It writes the cluster key (unless --plaintext is given) and
- * the configuration, starts a metadata server, formats the filesystem, and starts a storage node on DIR. The placement groups are created
- * later, once as many servers have joined as there are replicas. Options set the replication factor, the failure domain and a fast device
- * for the journal and index, and --dry-run only shows the configuration. An interrupted run resumes when it is repeated.
+ * tercet init DIR...: creates a new cluster with this host as its first server. It writes the cluster key (unless --plaintext is given) and
+ * the configuration, starts a metadata server, formats the filesystem, and starts a storage node on the first DIR. It adds the others as
+ * `tercet join` does, because from then on other hosts can take IDs too. The placement groups are created once there are as many disks as
+ * replicas. Options set the replication factor, the failure domain and a fast device for the journal and index, and --dry-run only shows
+ * the configuration. An interrupted run resumes when it is repeated.
  */
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "cli/setup/setup.h"
+#include "cli/setup/join.h"
 #include "common/auth/cpu_aes.h"
 #include "common/auth/own_key.h"
 #include "common/env/os_env.h"
@@ -21,7 +22,9 @@ struct init {
     const char *name, *address, *zone;
     uint64_t copies;
     bool plaintext; /* the cluster uses no keys */
-    char dir[PATH_MAX], own[64];
+    const char *dirs[JOIN_DISKS_MAX];
+    unsigned n_dirs;
+    char own[64];
     char *meta, *storage; /* endpoints */
 };
 
@@ -33,7 +36,7 @@ static int goes_on(struct init *i, const struct config *c)
 {
     const struct config_node *m = config_meta(c, 1), *st = config_storage(c, 1);
 
-    if (!m || !st || strcmp(st->data, i->dir) != 0)
+    if (!m || !st || strcmp(st->data, i->dirs[0]) != 0)
         return cli_fail(i->s.cli, FAIL_EXISTS, "%s exists: this host already belongs to cluster %s; nothing was changed. To add a disk, "
                         "run `tercet join HOST DIR`", cli_quote(i->s.conf), cli_quote(c->cluster.name));
     if (cli_given(i->s.cli, "replicas") && i->copies != c->cluster.n)
@@ -66,7 +69,70 @@ static char *conf_text(const struct init *i)
     char *text = config_text_begin("init", i->name, i->copies, i->copies / 2 + 1, (i->copies + 1) / 2);
 
     text = setup_text_add_meta(&i->s, text, 1, i->meta);
-    return config_text_add_node(text, "storage", 1, i->storage, i->dir, i->zone ? i->zone : i->own);
+    return config_text_add_node(text, "storage", 1, i->storage, i->dirs[0], i->zone ? i->zone : i->own);
+}
+
+static const struct config_node *node_in(const struct config *c, const char *dir)
+{
+    for (uint32_t k = 0; k < c->n_storages; k++)
+        if (strcmp(c->storages[k].data, dir) == 0)
+            return &c->storages[k];
+    return NULL;
+}
+
+/* The lowest port that no storage node in @c has, as an endpoint of this host. */
+static const char *free_endpoint(const struct init *i, const struct config *c)
+{
+    for (int port = SETUP_PORT_STORAGE;; port++) {
+        const char *endpoint = cli_keep(tc_asprintf("tcp://%s:%d", i->own, port));
+        bool used = false;
+
+        for (uint32_t k = 0; k < c->n_storages; k++)
+            used = used || strcmp(c->storages[k].endpoint, endpoint) == 0;
+        if (!used)
+            return endpoint;
+    }
+}
+
+/* Checks a further disk, unless the configuration *@text has it already, and adds the section that it is expected to get. */
+static int plan_disk(struct init *i, const char *dir, char **text)
+{
+    struct config *c = NULL;
+    const char *endpoint;
+    uint32_t id = 0;
+    int status = setup_parse(&i->s, *text, &c);
+
+    if (status != 0 || node_in(c, dir)) {
+        config_free(c);
+        return status;
+    }
+    for (uint32_t k = 0; k < c->n_storages; k++)
+        id = MAX(id, c->storages[k].id + 1);
+    endpoint = free_endpoint(i, c);
+    *text = config_text_add_node(*text, "storage", id, endpoint, dir, config_storage(c, 1)->zone);
+    c = config_free(c);
+    status = setup_parse(&i->s, *text, &c);
+    if (status == 0 && !node_in(c, dir))
+        status = cli_usage_error(i->s.cli, "the path %s contains characters that a configuration file cannot hold", cli_quote(dir));
+    config_free(c);
+    status = status ? status : setup_disk_check(&i->s, dir);
+    status = status ? status : setup_fast_configure(&i->s, text, id, i->s.fast);
+    status = status ? status : setup_fast_check(&i->s, dir, 0);
+    return status ? status : setup_port_check(&i->s, endpoint, NULL);
+}
+
+/* Checks the further disks. With --dry-run, it shows what the configuration @first would become with them. */
+static int plan_disks(struct init *i, const char *first, const char *then)
+{
+    char *text = tc_strdup(first ? first : "");
+    int status = 0;
+
+    for (unsigned k = 1; k < i->n_dirs && status == 0; k++)
+        status = plan_disk(i, i->dirs[k], &text);
+    if (status == 0 && i->s.dry)
+        status = setup_print_dry(&i->s, i->s.conf, text, then);
+    free(text);
+    return status;
 }
 
 /* Makes every check that is possible in advance, and then writes the key and the configuration. */
@@ -81,34 +147,31 @@ static int prepare(struct init *i)
     if (c) {
         status = goes_on(i, c);
         config_free(c);
-        if (status == 0 && i->s.dry) {
-            text = cli_keep(config_text_read(i->s.conf));
-            status = setup_print_dry(&i->s, i->s.conf, text ? text : "", "this host's daemons would be started if they are not running");
-        }
-        return status;
+        return status ? status : plan_disks(i, cli_keep(config_text_read(i->s.conf)),
+                                            "this host's daemons would be started if they are not running");
     }
     text = conf_text(i);
     if (config_parse(text, i->s.conf, &c, err, sizeof err) < 0)
         status = cli_usage_error(i->s.cli, "%s", err);
-    else if (strcmp(c->cluster.name, i->name) != 0 || strcmp(config_storage(c, 1)->data, i->dir) != 0)
+    else if (strcmp(c->cluster.name, i->name) != 0 || strcmp(config_storage(c, 1)->data, i->dirs[0]) != 0)
         status = cli_usage_error(i->s.cli, "the cluster name %s or the path %s contains characters that a configuration file cannot hold",
-                                 cli_quote(i->name), cli_quote(i->dir));
+                                 cli_quote(i->name), cli_quote(i->dirs[0]));
     else
-        status = setup_disk_check(&i->s, i->dir);
+        status = setup_disk_check(&i->s, i->dirs[0]);
     config_free(c);
     if (status == 0)
         status = setup_fast_configure(&i->s, &text, 1, i->s.fast);
     if (status == 0)
-        status = setup_fast_check(&i->s, i->dir, 0);
+        status = setup_fast_check(&i->s, i->dirs[0], 0);
     if (status == 0)
         status = setup_sandbox_check(&i->s, i->s.state);
     if (status == 0)
         status = setup_port_check(&i->s, i->meta, NULL);
     if (status == 0)
         status = setup_port_check(&i->s, i->storage, NULL);
-    if (status == 0 && i->s.dry)
-        status = setup_print_dry(&i->s, i->s.conf, text, "this host's daemons would be started and the cluster would be formatted");
-    else if (status == 0 && (status = make_key(i)) == 0)
+    if (status == 0)
+        status = plan_disks(i, text, "this host's daemons would be started and the cluster would be formatted");
+    if (status == 0 && !i->s.dry && (status = make_key(i)) == 0)
         status = setup_write(&i->s, i->s.conf, NULL, text);
     if (status == SETUP_AGAIN)
         status = cli_fail(i->s.cli, FAIL_EXISTS, "%s was just created by another process; nothing was changed", cli_quote(i->s.conf));
@@ -179,26 +242,60 @@ static void tell_next(const struct init *i)
     bool keys = own_key()->n > 0;
 
     if (i->copies > 1) {
-        setup_print_servers(i->copies - 1, i->own, i->zone);
+        setup_print_servers(i->copies - 1, i->n_dirs >= i->copies, i->own, i->zone);
         return;
     }
     printf("The cluster is ready, with 1 replica (no redundancy).%s", keys ? "\n" : " On each client, run:\n");
     setup_print_clients(i->own);
 }
 
-static void tell(const struct init *i, bool alone)
+static void tell_json(const struct init *i, const struct config *c, bool alone)
+{
+    json_t *disks = json_array();
+
+    for (unsigned k = 0; k < i->n_dirs; k++) {
+        const struct config_node *node = node_in(c, i->dirs[k]);
+
+        json_array_append_new(disks, json_pack("{s:I,s:s,s:o}", "node", (json_int_t)node->id, "endpoint", node->endpoint, "dir",
+                                               json_name(i->dirs[k])));
+    }
+    json_print(json_pack("{s:s,s:b,s:b,s:I,s:I,s:s,s:I,s:o}", "name", i->name, "ready", !alone && i->copies == 1, "alone", alone, "missing",
+                         (json_int_t)i->copies - 1, "copies", (json_int_t)i->copies, "address", i->own, "member", (json_int_t)1, "storage",
+                         disks));
+}
+
+static void tell(const struct init *i, const struct config *c, bool alone)
 {
     if (alone) {
         printf("This host's daemons are running and waiting for a quorum. Start the other servers of the cluster.\n");
         return;
     }
-    printf("This host is the first server of the cluster: metadata server at %s, storage node at %s (%s).\n"
-           "The other servers and all clients must be able to reach both TCP ports.\n"
-           "%s", i->meta + strlen("tcp://"),
-           i->storage + strlen("tcp://"), cli_quote(i->dir), own_key()->n > 0 ? "" : ports_open);
+    printf("This host is the first server of the cluster: metadata server at %s", i->meta + strlen("tcp://"));
+    for (unsigned k = 0; k < i->n_dirs; k++)
+        printf(", storage node at %s (%s)", node_in(c, i->dirs[k])->endpoint + strlen("tcp://"), cli_quote(i->dirs[k]));
+    printf(".\nThe other servers and all clients must be able to reach %s TCP ports.\n%s", i->n_dirs > 1 ? "these" : "both",
+           own_key()->n > 0 ? "" : ports_open);
     tell_next(i);
     if (!setup_systemd(&i->s))
         printf("The daemons are not managed by systemd, so run this command again after each reboot.\n");
+}
+
+static int report(const struct init *i, bool alone)
+{
+    struct config *c = NULL;
+    int status = setup_config(&i->s, &c);
+
+    for (unsigned k = 0; k < i->n_dirs && status == 0; k++) {
+        const struct config_node *node = c ? node_in(c, i->dirs[k]) : NULL;
+
+        if (!node || setup_marked(&i->s, "storage", node->id))
+            status = cli_fail(i->s.cli, FAIL_NO_LEADER, "%s cannot be added without a quorum; start the other servers, then run this "
+                              "command again", cli_quote(i->dirs[k]));
+    }
+    if (status == 0)
+        (i->s.json ? tell_json : tell)(i, c, alone);
+    config_free(c);
+    return status;
 }
 
 static int run(struct init *i)
@@ -215,15 +312,23 @@ static int run(struct init *i)
         status = setup_start(&i->s, "storage", 1);
     if (status == 0)
         status = await(i, &alone);
-    if (status != 0)
-        return status;
-    if (i->s.json)
-        json_print(json_pack("{s:s,s:b,s:b,s:I,s:I,s:s,s:I,s:[{s:I,s:s,s:o}]}", "name", i->name, "ready", !alone && i->copies == 1,
-                             "alone", alone, "missing", (json_int_t)i->copies - 1, "copies", (json_int_t)i->copies, "address", i->own,
-                             "member", (json_int_t)1, "storage", "node", (json_int_t)1, "endpoint", i->storage, "dir",
-                             json_name(i->dir)));
-    else
-        tell(i, alone);
+    if (status == 0 && i->n_dirs > 1)
+        status = alone ? setup_start_known(&i->s) : join_disks(&i->s, i->meta, i->dirs + 1, i->n_dirs - 1);
+    return status ? status : report(i, alone);
+}
+
+static int add_dir(struct init *i, const char *given)
+{
+    char dir[PATH_MAX];
+
+    if (i->n_dirs == JOIN_DISKS_MAX - 1)
+        return cli_usage_error(i->s.cli, "at most %d disks can be added at once", JOIN_DISKS_MAX - 1);
+    if (setup_disk_resolve(&i->s, given, dir) != 0)
+        return CLI_FAILED;
+    for (unsigned k = 0; k < i->n_dirs; k++)
+        if (strcmp(i->dirs[k], dir) == 0)
+            return cli_usage_error(i->s.cli, "%s is given twice", cli_quote(dir));
+    i->dirs[i->n_dirs++] = cli_keep(tc_strdup(dir));
     return 0;
 }
 
@@ -237,8 +342,9 @@ static int start(struct context *c)
     i->s.cli = c->cli;
     if (setup_zone_check(&i->s, i->zone) != 0)
         return CLI_USAGE;
-    if (setup_disk_resolve(&i->s, c->cli->args[0], i->dir) != 0)
-        return CLI_FAILED;
+    for (int k = 0; k < c->cli->n_args; k++)
+        if ((status = add_dir(i, c->cli->args[k])) != 0)
+            return status;
     status = setup_begin_server(&i->s, c);
     if (status == 0 && i->address)
         setup_address_text(i->address, i->own);
@@ -267,7 +373,7 @@ static const struct cli_option options[] = {
      .string = &state.zone},
     {.name = "plaintext", .text = "disable authentication and encryption; anyone who can reach the ports has full access",
      .flag = &state.plaintext},
-    {.name = "fast", .value = "DIR", .text = "keep the storage node's journal and index in this directory on an SSD",
+    {.name = "fast", .value = "DIR", .text = "keep the journal and index of each disk in this directory on an SSD",
      .string = &state.s.fast_option},
     SETUP_OPTIONS(&state.s),
     {0},
@@ -276,14 +382,15 @@ static const struct cli_option options[] = {
 const struct family init_command = {
     .name = "init",
     .brief = "create a new cluster, with this host as its first server",
-    .summary = "Create a new cluster with this host as its first server. DIR is the mount point of an empty disk.\n"
+    .summary = "Create a new cluster with this host as its first server. Each DIR is the mount point of an empty disk.\n"
                "This writes the configuration and the cluster key, starts a metadata server (TCP port 7101) and a\n"
-               "storage node (port 7201), and formats the filesystem. Add other servers and disks with `tercet join`.\n"
-               "If the command is interrupted, run it again to resume.",
+               "storage node for each disk (ports 7201 and up), and formats the filesystem. Add other servers and\n"
+               "disks with `tercet join`. If the command is interrupted, run it again to resume.",
     .examples = "tercet init /srv/disk1                  # on the first server\n"
+                "tercet init /srv/disk1 /srv/disk2       # on one with two disks\n"
                 "tercet init --zone=rack1 /srv/disk1     # keep the replicas in different racks\n"
                 "tercet init --replicas=1 /srv/disk1     # a single-server cluster, without redundancy\n"
                 "tercet init --dry-run /srv/disk1        # show the configuration that would be written",
     .options = options,
-    .commands = ONE_ROW(.args = "DIR", .options = "*", .needs = NEEDS_HOST, .changes = true, .on_server = true, .run = start),
+    .commands = ONE_ROW(.args = "DIR...", .options = "*", .needs = NEEDS_HOST, .changes = true, .on_server = true, .run = start),
 };

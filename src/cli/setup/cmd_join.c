@@ -10,7 +10,8 @@
  *          └──────────────────────── another host took the same ID ───────────────────────────┘
  *
  * Nothing is changed before the configuration is written. The plan is derived from the cluster's status and the existing configuration, so
- * an interrupted run resumes when it is repeated.
+ * an interrupted run resumes when it is repeated. A run that fails stops the daemon whose ID the cluster has not registered, because that
+ * ID may be another host's, now or later.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -25,14 +26,88 @@
 #define AWAIT_NS (60 * NS_PER_S)
 #define AWAIT_MS 200
 #define UNMOUNTED_NS (8 * NS_PER_S) /* the leader reports an empty directory for 5 s after the disk is back */
-#define ATTEMPTS 8 /* when several hosts join at once, all but one have to start over */
+#define ATTEMPTS 256 /* When hosts join at once, all but one start over, and they may do so for each disk of the others. */
+
+static struct join state; /* What it holds lasts until the process exits. */
+
+/* ---- provisional IDs ---- */
+
+static void on_signal(int number)
+{
+    state.interrupted = number;
+}
+
+/* Replaces the handler @from with @to for the signals with which a user ends the command. One that is ignored stays so. */
+static void swap_handlers(void (*from)(int), void (*to)(int))
+{
+    static const int signals[] = {SIGHUP, SIGINT, SIGTERM};
+    struct sigaction now;
+
+    for (size_t i = 0; i < ARRAY_SIZE(signals); i++)
+        if (sigaction(signals[i], NULL, &now) == 0 && now.sa_handler == from)
+            (void)sigaction(signals[i], &(struct sigaction){.sa_handler = to, .sa_flags = (int)(SA_RESTART | SA_RESETHAND)}, NULL);
+}
+
+static void provisional_end(struct join *j)
+{
+    j->provisional.id = 0;
+    swap_handlers(on_signal, SIG_DFL);
+    if (j->interrupted)
+        (void)raise(j->interrupted);
+}
+
+static const char *daemon_kind(bool storage)
+{
+    return storage ? "storage" : "meta";
+}
+
+static bool is_registered(const struct join *j, bool storage, uint32_t id, const char *endpoint)
+{
+    const struct status_node *node = storage ? status_find_node(&j->doc, id) : NULL;
+    const struct status_member *member = storage ? NULL : status_find_member(&j->doc.members, id);
+
+    return (node && strcmp(node->endpoint, endpoint) == 0) || (member && strcmp(member->endpoint, endpoint) == 0);
+}
+
+/* Makes the ID of the daemon that is being added final, if the last status shows that this host has got it. */
+static void confirm(struct join *j)
+{
+    struct provisional *p = &j->provisional;
+
+    if (!p->id || !is_registered(j, p->storage, p->id, p->endpoint))
+        return;
+    setup_unmark(&j->s, daemon_kind(p->storage), p->id);
+    provisional_end(j);
+}
+
+static int start_daemon(struct join *j, bool storage, uint32_t id, const char *endpoint)
+{
+    ASSERT(!j->provisional.id);
+    if (setup_marked(&j->s, daemon_kind(storage), id)) {
+        j->provisional = (struct provisional){.id = id, .storage = storage};
+        snprintf(j->provisional.endpoint, sizeof j->provisional.endpoint, "%s", endpoint);
+        swap_handlers(SIG_DFL, on_signal);
+        confirm(j);
+    }
+    return setup_start(&j->s, daemon_kind(storage), id);
+}
+
+/* Stops and disables the daemon that is being added. Its section and marker remain, so the next plan resumes or renumbers it. */
+static int withdraw(struct join *j)
+{
+    const struct provisional *p = &j->provisional;
+    int status = p->id && setup_marked(&j->s, daemon_kind(p->storage), p->id) ? setup_stop(&j->s, daemon_kind(p->storage), p->id) : 0;
+
+    provisional_end(j);
+    return status;
+}
 
 /* ---- applying the plan ---- */
 
 /* Gives up a provisional metadata server ID that this host cannot have. The local daemon never joined the cluster under it. */
 static int give_back(struct join *j)
 {
-    int status = setup_stop(&j->s, "meta", j->meta), written = status;
+    int status = withdraw(j), written = status;
 
     for (int i = 0; status == 0 && (i == 0 || written == SETUP_AGAIN) && i < ATTEMPTS; i++) {
         char *was = cli_keep(config_text_read(j->s.conf));
@@ -58,13 +133,13 @@ static int add_member(struct join *j, bool *ret_again)
 
         if (status != 0)
             return status;
+        confirm(j);
         m = status_find_member(&j->doc.members, j->meta);
-        if (m && strcmp(m->endpoint, j->meta_endpoint) == 0) {
-            setup_unmark(&j->s, "meta", j->meta);
+        if (m && strcmp(m->endpoint, j->meta_endpoint) == 0)
             return 0;
-        }
         if (!setup_marked(&j->s, "meta", j->meta)) {
             j->meta = 0;
+            provisional_end(j);
             return 0;
         }
         if (m || j->doc.members.n >= join_meta_servers_max(j)) {
@@ -89,20 +164,19 @@ static int await_disk(struct join *j, const struct disk *d, bool *ret_again)
 
         if (status != 0)
             return status;
+        confirm(j);
+        if (join_taken(j, d->node, d->endpoint)) {
+            *ret_again = true;
+            return withdraw(j);
+        }
         st = status_find_node(&j->doc, d->node);
         wait = status_find_problem(&j->doc.newcomers, d->node);
         if (wait && j->replace && (j->s.system_disk || !setup_on_system_disk(d->dir)))
             replace_request(j, d->node, NODE_REPLACE);
         else if (wait && env_now(j->s.env) - since > UNMOUNTED_NS)
             return cli_fail(j->s.cli, FAIL_REFUSED, "%s: %s", wait->what, wait->cure);
-        if (join_taken(j, d->node, d->endpoint)) {
-            *ret_again = true;
+        if (st && strcmp(st->endpoint, d->endpoint) == 0 && setup_store_up(&j->s, st, since))
             return 0;
-        }
-        if (st && strcmp(st->endpoint, d->endpoint) == 0 && setup_store_up(&j->s, st, since)) {
-            setup_unmark(&j->s, "storage", d->node);
-            return 0;
-        }
         (void)fiber_sleep_ms(j->s.f, AWAIT_MS);
     }
     return cli_fail(j->s.cli, FAIL_INCOMPLETE, "storage node %" PRIu32 " did not come up%s%s; check `tercet status`, then run this command "
@@ -168,15 +242,17 @@ static int apply(struct join *j, bool *ret_again)
         if (j->disks[i].before)
             setup_unmark(&j->s, "storage", j->disks[i].before);
     if (status == 0 && j->meta)
-        status = setup_start(&j->s, "meta", j->meta);
+        status = start_daemon(j, false, j->meta, j->meta_endpoint);
     if (status == 0)
         status = add_member(j, ret_again);
     if (status == 0 && !*ret_again)
         status = replace_remove_member(j);
     for (unsigned i = 0; i < j->n_disks && status == 0 && !*ret_again; i++) {
-        status = setup_start(&j->s, "storage", j->disks[i].node);
-        if (status == 0)
-            status = await_disk(j, &j->disks[i], ret_again);
+        const struct disk *d = &j->disks[i];
+
+        *ret_again = join_taken(j, d->node, d->endpoint);
+        if (!*ret_again && (status = start_daemon(j, true, d->node, d->endpoint)) == 0)
+            status = await_disk(j, d, ret_again);
     }
     if (status == 0 && !*ret_again)
         status = promote(j);
@@ -318,7 +394,7 @@ static void tell_text(const struct join *j, uint64_t missing, const struct toler
         printf("Join %zu more server%s with --metadata to tolerate the failure of any two metadata servers.\n",
                SETUP_META_SERVERS_MAX - members, plural(SETUP_META_SERVERS_MAX - members));
     if (missing)
-        setup_print_servers(missing, j->host, j->zone_option);
+        setup_print_servers(missing, j->doc.pgs.total, j->host, j->zone_option);
     else if (verdict->level == TOLERANCE_ONE_MACHINE && j->replace)
         printf("%s any one server can fail without interrupting the filesystem.\n",
                down ? "Redundancy is still reduced, but" : "Redundancy is restored:");
@@ -342,14 +418,41 @@ static void tell_text(const struct join *j, uint64_t missing, const struct toler
                "    tercet class add archive --dry-run\n");
 }
 
-static int tell(struct join *j)
+static unsigned count_nodes_up(const struct join *j)
 {
-    uint64_t n = j->doc.n, since = env_now(j->s.env), missing;
-    struct tolerance verdict;
     unsigned up = 0;
 
     STATUS_FOREACH(st, j->doc.stores)
         up += st->state == NODE_UP;
+    return up;
+}
+
+/*
+ * How many servers a cluster that is being set up still needs. Its placement groups are created as soon as there are enough disks, even on
+ * fewer servers, and their replicas are then spread as the others join.
+ */
+static uint64_t count_missing_servers(const struct join *j)
+{
+    char host[HOST_MAX_BYTES];
+    json_t *hosts = json_object();
+    size_t n;
+
+    STATUS_FOREACH(st, j->doc.stores)
+        if (st->state == NODE_UP || j->doc.pgs.total)
+            json_object_set_new(hosts, report_host(st->endpoint, host), json_true());
+    n = json_object_size(hosts);
+    json_decref(hosts);
+    if (j->doc.pgs.total && (j->replace || j->doc.stores_configured >= j->doc.n || count_nodes_up(j) < j->doc.n))
+        return 0;
+    return j->doc.n - MIN(n, (size_t)j->doc.n);
+}
+
+static int tell(struct join *j)
+{
+    uint64_t n = j->doc.n, since = env_now(j->s.env), missing;
+    unsigned up = count_nodes_up(j);
+    struct tolerance verdict;
+
     while (env_now(j->s.env) - since < AWAIT_NS && up >= n && !j->doc.pgs.total) {
         (void)fiber_sleep_ms(j->s.f, AWAIT_MS);
         if (join_fetch_status(j) != 0)
@@ -358,7 +461,7 @@ static int tell(struct join *j)
     if (!j->doc.pgs.total && up >= n)
         return cli_fail(j->s.cli, FAIL_INCOMPLETE, "the cluster has not created its placement groups; check `tercet status`, then run this "
                         "command again");
-    missing = j->doc.pgs.total ? 0 : n - up;
+    missing = count_missing_servers(j);
     verdict = missing ? tolerance_of(&j->doc, NULL) : setup_verdict(&j->s, &j->m);
     if (!missing && join_fetch_status(j) != 0)
         return CLI_FAILED;
@@ -399,15 +502,15 @@ static int find_own(struct join *j)
                                     "this command again", j->host);
 }
 
-static int run(struct join *j)
+static int attempt_all(struct join *j)
 {
     int status = setup_start_known(&j->s);
 
     for (int i = 0; i < ATTEMPTS && status >= SETUP_AGAIN && status <= 0; i++) {
-        bool again = false;
+        bool again = false, first = !j->contacted;
 
         status = join_fetch_status(j);
-        if (status == 0 && i == 0 && own_key()->n > 0 && cpu_aes_missing()) /* The key may have been entered just now. */
+        if (status == 0 && first && own_key()->n > 0 && cpu_aes_missing()) /* The key may have been entered just now. */
             cli_note(j->s.cli, "warning: " CPU_AES_WARNING);
         if (status == 0 && !j->own[0])
             status = find_own(j);
@@ -430,16 +533,26 @@ static int run(struct join *j)
         if (status == 0)
             status = apply(j, &again);
         if (status != 0 || !again)
-            return status != 0 ? status : tell(j);
+            return status;
     }
     if (status > 0)
         return status;
     return cli_fail(j->s.cli, FAIL_AGAIN, "other hosts are joining at the same time, or the leader keeps changing; run this command again");
 }
 
-/* ---- the command line ---- */
+static int run(struct join *j)
+{
+    int status = attempt_all(j);
+    const struct provisional left = j->provisional;
 
-static struct join state; /* What it holds lasts until the process exits. */
+    ASSERT(status != 0 || !left.id);
+    if (left.id && withdraw(j) == 0)
+        cli_note(j->s.cli, "%s %" PRIu32 " was stopped, because the cluster has not confirmed its ID; this command starts it again",
+                 left.storage ? "storage node" : "metadata server", left.id);
+    return status;
+}
+
+/* ---- the command line ---- */
 
 static int check(struct context *c)
 {
@@ -477,6 +590,23 @@ static int start(struct context *c)
         status = setup_servers(&j->s, j->host, &j->m);
     for (int i = 1; i < c->cli->n_args && status == 0; i++)
         status = add_disk(j, c->cli->args[i]);
+    if (status == 0)
+        status = run(j);
+    return status || j->s.dry ? status : tell(j);
+}
+
+int join_disks(const struct setup *s, const char *endpoint, const char *const *dirs, unsigned n)
+{
+    struct join *j = &state;
+    int status = 0;
+
+    ASSERT(n < JOIN_DISKS_MAX && !s->dry);
+    j->s = *s;
+    j->host = endpoint + strlen("tcp://");
+    j->contacted = true;
+    tool_members_add(&j->m, 0, endpoint);
+    for (unsigned i = 0; i < n && status == 0; i++)
+        status = add_disk(j, dirs[i]);
     return status ? status : run(j);
 }
 

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <limits.h>
+#include <signal.h>
 
 #include "admin/node_admin.h"
 #include "cli/setup/setup.h"
@@ -19,6 +20,13 @@ struct disk {
     uint32_t node, before; /* `before` is a previous node number that another host has taken, or 0 */
     bool fresh;            /* it becomes a new, empty storage node */
     bool inherited;        /* it is new to the configuration, and takes over the ID of a node of the replaced host */
+};
+
+/* A daemon that this run has started under an ID that the cluster has not yet registered for it. */
+struct provisional {
+    uint32_t id; /* 0: none */
+    bool storage;
+    char endpoint[128];
 };
 
 struct join {
@@ -41,7 +49,13 @@ struct join {
     uint32_t meta; /* the ID of this host's metadata server, or 0 if it has none */
     char meta_endpoint[128];
     bool meta_fresh;
+    bool contacted;                    /* A leader has answered before, so HOST is no mistake. */
+    struct provisional provisional;    /* The daemons are added one at a time. */
+    volatile sig_atomic_t interrupted; /* a signal that takes effect once there is no provisional daemon, or 0 */
 };
+
+/* For `tercet init`: adds the @n disks in @dirs to this host, whose metadata server is at @endpoint. It prints only errors. */
+int join_disks(const struct setup *s, const char *endpoint, const char *const *dirs, unsigned n);
 
 /* Fetches the leader's status into j->doc. */
 int join_fetch_status(struct join *j);

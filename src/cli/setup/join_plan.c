@@ -12,6 +12,7 @@
 #include <stdio.h>
 
 #define LEADER_NS (15 * NS_PER_S)
+#define FAILOVER_NS (45 * NS_PER_S) /* Once the join is under way, it outlasts several elections. */
 
 /* ---- the cluster's status ---- */
 
@@ -22,7 +23,9 @@ int join_fetch_status(struct join *j)
     struct tool_status t;
 
     status_fini(&j->doc);
-    while (env_now(j->s.env) - began < LEADER_NS && !j->doc.present) { /* the other machines may still be starting */
+    while (env_now(j->s.env) - began < (j->contacted ? FAILOVER_NS : LEADER_NS) && !j->doc.present) {
+        if (j->interrupted)
+            return cli_fail(j->s.cli, FAIL_INCOMPLETE, "interrupted");
         if (leader_find(j->s.f, &j->m, SETUP_FIRST_CONTACT, &t)) {
             meta_status_copy(&j->doc, tool_leader(&t));
             snprintf(j->leader, sizeof j->leader, "%s", j->m.endpoints[t.leader]);
@@ -41,11 +44,12 @@ int join_fetch_status(struct join *j)
                             cli_quote(own_key_path()), setup_ssh_host(j->host), own_key()->n > 0 ? " --replace" : "",
                             strcmp(own_key_path(), KEYFILE_PATH) == 0 ? "" : cli_keep(tc_asprintf(" --key=%s", cli_quote(own_key_path()))));
         }
-        if (!answers)
+        if (!answers && !j->contacted)
             return setup_no_answer(&j->s, j->host, &j->m);
         if (!j->doc.present)
             (void)fiber_sleep_ms(j->s.f, 250);
     }
+    j->contacted = j->contacted || j->doc.present;
     if (j->doc.present)
         return 0;
     return cli_fail(j->s.cli, FAIL_NO_LEADER, blank ? "the cluster at %s is not formatted yet; let `tercet init` finish there first" :
@@ -261,23 +265,6 @@ static int plan_disk(struct join *j, struct disk *d)
     return plan_fast(j, d);
 }
 
-/* Allows only one node per host until the placement groups exist, because otherwise two replicas could land on the same host. */
-static int check_spread(const struct join *j)
-{
-    unsigned here = 0;
-
-    for (unsigned i = 0; i < j->n_disks; i++)
-        here += j->disks[i].fresh && !j->disks[i].inherited;
-    if (here == 0 || j->doc.pgs.total || j->doc.n == 1)
-        return 0;
-    STATUS_FOREACH(st, j->doc.stores)
-        here += setup_endpoint_at(st->endpoint, j->own);
-    if (here <= 1)
-        return 0;
-    return cli_fail(j->s.cli, FAIL_REFUSED, "each server can add only one disk until %u servers have joined, so that replicas are placed "
-                    "on different servers; nothing was changed. Join the other servers first, then add the remaining disks", j->doc.n);
-}
-
 int join_plan(struct join *j)
 {
     int status;
@@ -298,8 +285,6 @@ int join_plan(struct join *j)
             status = plan_disk(j, &j->disks[i]);
     if (status == 0)
         status = plan_meta(j);
-    if (status == 0)
-        status = check_spread(j);
     if (status == 0 && j->meta_fresh)
         status = setup_port_check(&j->s, j->meta_endpoint, j->leader);
     for (unsigned i = 0; i < j->n_disks && status == 0; i++)

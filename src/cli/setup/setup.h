@@ -113,8 +113,8 @@ const char *setup_with_host(const char *endpoint, const char *host); /* @host wi
 bool setup_endpoint_at(const char *endpoint, const char *address);
 /* The first host in @servers, which has the syntax of --servers, as an argument for ssh: without a port or brackets, and quoted. */
 const char *setup_ssh_host(const char *servers);
-/* Prints the commands with which the @missing servers join the cluster of @host. */
-void setup_print_servers(uint64_t missing, const char *host, bool zones);
+/* Prints the commands with which the @missing servers join the cluster of @host, which is @writable if it has enough disks already. */
+void setup_print_servers(uint64_t missing, bool writable, const char *host, bool zones);
 /* Prints the commands with which a client mounts the cluster of @host. */
 void setup_print_clients(const char *host);
 /*

@@ -37,10 +37,11 @@ const char *setup_ssh_host(const char *servers)
     return cli_keep(tc_strdup(cli_quote_n(host + bracketed, strcspn(host + bracketed, bracketed ? "]" : ":,"))));
 }
 
-void setup_print_servers(uint64_t missing, const char *host, bool zones)
+void setup_print_servers(uint64_t missing, bool writable, const char *host, bool zones)
 {
-    printf("%" PRIu64 " more server%s needed before files can be written. On %s, run:\n", missing, missing == 1 ? " is" : "s are",
-           missing == 1 ? "it" : "each");
+    printf("%" PRIu64 " more server%s needed before %sOn %s, run:\n", missing, missing == 1 ? " is" : "s are",
+           writable ? "each replica is on a different server. Files can already be written, but until then\nthe failure of one server "
+                      "can lose them. " : "files can be written. ", missing == 1 ? "it" : "each");
     if (own_key()->n > 0)
         printf("    ssh %s cat %s | tercet key install\n", setup_ssh_host(host), cli_quote(own_key_path()));
     printf("    tercet join %s DIR%s\n", host, zones ? " --zone=NAME" : "");

@@ -55,7 +55,6 @@ def refused(lan):
     assert 'expected the mount point' in m2.sh(join, 2)
     assert '/srv/disk1 is not a host name' in m2.sh('tercet join /srv/disk1 m1', 2)
     assert 'm2 is this host' in m2.sh('tercet mount m2 /mnt/x', 1)
-    assert 'can add only one disk' in m1.sh(join + '/srv/disk2', 1)
     assert 'is a loopback address' in m2.sh('tercet init --address=127.0.0.1 /srv/disk1', 1)
     if os.stat(lan.dir).st_dev == os.stat('/').st_dev:
         os.mkdir(lan.dir + '/empty')
