@@ -94,7 +94,7 @@ int daemon_check_mounted(const char *dir, char *why, size_t why_size)
     return -TC_E_NOENT;
 }
 
-/* Returns the parent of @dir, which the caller frees. The root is its own parent. */
+/* Returns the parent of @dir, which the caller frees. The root is its own parent, and so is ".". */
 static char *parent_of(const char *dir)
 {
     char *up = tc_strdup(dir), *end = up + strlen(up);
@@ -103,6 +103,8 @@ static char *parent_of(const char *dir)
         *--end = '\0';
     while (end > up + 1 && end[-1] != '/')
         *--end = '\0';
+    if (end == up + 1 && *up != '/')
+        *up = '.';
     while (end > up + 1 && end[-1] == '/')
         *--end = '\0';
     return up;

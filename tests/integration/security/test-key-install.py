@@ -90,6 +90,13 @@ def unusable_files(top):
 
 
 @suite.case
+def relative_paths(top):
+    for name in 'key', 'k', 'a/key', 'new/dir/key':
+        assert install(name, CLIENT_KEY, cwd=top) is None and read(top + '/' + name) == CLIENT_KEY
+    sh('cd %s && %s key new --key=cluster.key' % (top, program('tercet')))
+
+
+@suite.case
 def durable(top):
     os.mkdir(top + '/real')
     os.symlink('real/key', top + '/key')
@@ -177,7 +184,8 @@ def instructions():
 
 
 def main():
-    for case in suite.chosen(bad_input, replacing, unusable_files, durable, *([other_users, full_disk] if os.geteuid() == 0 else [])):
+    as_root = [other_users, full_disk] if os.geteuid() == 0 else []
+    for case in suite.chosen(bad_input, replacing, unusable_files, relative_paths, durable, *as_root):
         with tempfile.TemporaryDirectory() as top:
             case(top)
     instructions()
