@@ -25,7 +25,7 @@
 
 static const char conf[] = CONFIG_MANAGED_MARK
                            " init.\n[cluster]\nname = office\n\n[meta.1]\nendpoint = tcp://10.0.0.1:7101\ndata = /d/meta-1\n"
-                           "\n[Meta.2] ; the old one\nendpoint = tcp://10.0.0.2:7101\ndata = /d/meta-2\n"
+                           "\n[ Meta.2 ] ; the old one\nendpoint = tcp://10.0.0.2:7101\ndata = /d/meta-2\n"
                            "[storage.1]\nendpoint = tcp://10.0.0.1:7201\ndata = /srv/1\n# mine\nzone = cellar\n";
 static const struct config_member today[] = {{1, "tcp://10.0.0.1:7101"}, {3, "tcp://[fd00::3]:7101"}};
 static char dir[] = "/tmp/tercet-test-XXXXXX", path[64];

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests what notifiers decide to send (PROTOCOL 19.1), how they word it, and how they read notify.conf. */
 #include <check.h>
+#include <unistd.h>
 
 #include "common/base/json_any.h"
 #include "notify/message.h"
@@ -298,7 +299,51 @@ START_TEST(reads_targets)
 }
 END_TEST
 
+START_TEST(reads_targets_as_people_write_them)
+{
+    struct targets t;
+
+    targets_parse("\ufeff; comment\r[ phone ] # mine\n\u00a0URL\u00a0= \"https://h/p#c\" # new\nformat: JSON ; why\n"
+                  "severity = 'Error'\u00a0\ndelay = 2 min\u00a0# long\nheader = A:\u00a0Bearer\u00a0b\u00a0\n"
+                  "header = \u201cC: d #e\u201d # quoted\nca_file = /no/such.pem # ours\n[mail]\ncommand = \"/a # b\"\n", &t);
+    ck_assert_msg(!t.error && t.n == 2, "%s", t.error);
+    ck_assert_str_eq(t.items[0].name, "phone");
+    ck_assert_str_eq(t.items[0].url, "https://h/p#c");
+    ck_assert(!t.items[0].text && t.items[0].severity == SEVERITY_ERROR && t.items[0].delay_ms == 120000);
+    ck_assert_str_eq(t.items[0].headers[0], "A: Bearer b");
+    ck_assert_str_eq(t.items[0].headers[1], "C: d #e");
+    ck_assert_str_eq(t.items[0].ca_file, "/no/such.pem");
+    ck_assert_str_eq(t.items[1].command, "/a # b");
+    targets_fini(&t);
+}
+END_TEST
+
+START_TEST(released_targets_keep_their_meaning)
+{
+    char path[] = "/tmp/tercet-test-XXXXXX #it's", *text;
+    int fd = mkstemps(path, strlen(" #it's"));
+    struct targets t;
+
+    text = tc_asprintf("[a]\nurl = http://h/#'a';\"b\"\nheader = X-Tags: a #b ;c\nheader = If-Match: \"d\"\n[A]\ncommand = %s\n", path);
+    targets_parse(text, &t);
+    ck_assert(fd >= 0 && close(fd) == 0 && unlink(path) == 0 && t.n == 2);
+    ck_assert_str_eq(t.items[0].url, "http://h/#'a';\"b\"");
+    ck_assert_str_eq(t.items[0].headers[0], "X-Tags: a #b ;c");
+    ck_assert_str_eq(t.items[0].headers[1], "If-Match: \"d\"");
+    ck_assert_str_eq(t.items[1].command, path);
+    targets_fini(&t);
+    free(text);
+}
+END_TEST
+
 static const char *const invalid[][2] = {
+    {"[a]\nurl = \"https://secret", "the quotation mark is part of the value"},
+    {"[a]\nurl = ${secret}", "variables are not expanded"},
+    {"[a]\ncommand = ~/secret", "~ does not stand for"},
+    {"[a]\nurl = # secret", "line 2: the value is missing"},
+    {"[a]\nurl = http://h\ndelay = secret", "line 3: delay must be a duration"},
+    {"[a\nurl = http://secret", "line 1: the closing bracket"},
+    {"[a] url = http://secret", "line 1: unexpected text"},
     {"", "has no targets"},
     {"url = https://secret", "line 1: expected [NAME]"},
     {"[a]\nhttps://secret?a=b", "line 2: unknown key"},
@@ -307,7 +352,8 @@ static const char *const invalid[][2] = {
     {"[a]\nurl = http://secret\ncommand = /secret\n[b]", "line 1: a target needs either"},
     {"[a]\ncommand = secret", "line 2: command must be"},
     {"[a]\nurl = http://h\nheader = Bearer secret", "line 3: header must"},
-    {"[a]\nurl = http://h\nheader = A: secret\rB: c", "line 3: the value contains"},
+    {"[a]\nurl = http://h\nheader = A: secret\rB: c", "line 4: unknown key"},
+    {"[a]\nurl = http://h\nheader = A: secret\033", "line 3: the value contains"},
     {"[a]\nurl = http://h\ndelay = 0", "line 3: delay must"},
     {"[a]\nurl = http://h\nseverity = unknown", "line 3: severity must"},
     {"[a]\nurl = http://h\n[a]", "line 3: there already is"},
@@ -342,6 +388,8 @@ int main(void)
     tcase_add_test(all, names_stay_text);
     tcase_add_test(all, the_ledger_is_bounded_and_refuses_malformed_entries);
     tcase_add_test(all, reads_targets);
+    tcase_add_test(all, reads_targets_as_people_write_them);
+    tcase_add_test(all, released_targets_keep_their_meaning);
     tcase_add_loop_test(all, errors_reveal_nothing, 0, (int)ARRAY_SIZE(invalid));
     suite_add_tcase(suite, all);
     srunner_run_all(runner, CK_ENV);

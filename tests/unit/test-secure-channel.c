@@ -117,7 +117,7 @@ static const struct {
     {"\nserver 1 " ONE, "key:2: expected a line that starts with tercet-client or tercet-server"},
     {"tercet-server 1 AAAA", "key:1: the line must end with a key of 43 characters; it was truncated or altered, so copy it again"},
     {"tercet-server 1 " ONE "A", "key:1: the line must end with a key of 43 characters; it was truncated or altered, so copy it again"},
-    {"tercet-server 1 " ONE " x", "key:1: the line must end with a key of 43 characters; it was truncated or altered, so copy it again"},
+    {"tercet-server 1 " ONE " x", "key:1: unexpected text after the key; begin a comment with #"},
     {"tercet-server 0 " ONE, "key:1: the secret number is missing or invalid; copy the line again"},
     {"tercet-server 4294967296 " ONE, "key:1: the secret number is missing or invalid; copy the line again"},
     {"tercet-client 7 1 " ONE, "key:1: expected a key number such as 7.1 after tercet-client; copy the line again"},

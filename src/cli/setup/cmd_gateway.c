@@ -5,6 +5,7 @@
  * dashboard. It contacts no daemon, and rewrites the users file atomically and line by line, so comments and other users' lines are
  * preserved even if they are invalid. A running gateway reloads the file within a few seconds.
  */
+#include <ctype.h>
 #include <fcntl.h>
 #include <grp.h>
 #include <libgen.h>
@@ -117,7 +118,7 @@ static int store(struct gateway_cmd *c, const char *line)
     ASSERT(f);
     for (size_t at = input_bom(c->text, c->len), next; at < c->len; at += next) {
         const char *s = c->text + at;
-        size_t n = users_line(s, c->len - at, &next);
+        size_t n = input_line(s, c->len - at, &next);
         bool encoded, its = users_line_is_for(s, n, c->name, &encoded);
 
         if (!its) {
@@ -143,7 +144,7 @@ static bool has_broken_limit(const struct gateway_cmd *c)
     for (size_t at = input_bom(c->text, c->len), next; at < c->len; at += next) {
         bool encoded;
 
-        if (users_line_is_for(c->text + at, users_line(c->text + at, c->len - at, &next), c->name, &encoded) && encoded)
+        if (users_line_is_for(c->text + at, input_line(c->text + at, c->len - at, &next), c->name, &encoded) && encoded)
             return !users_find(c->all, c->name);
     }
     return false;
@@ -208,7 +209,7 @@ static const char *buckets_text(const struct user *u)
 /* Only the ID of an imported S3 key may have one, because it is stored encoded. */
 static bool has_reserved_character(const char *name)
 {
-    return strchr(name, ':') || name[strspn(name, " \t")] == '#';
+    return strchr(name, ':') || name[input_indent(name)] == '#';
 }
 
 static void on_wrong(void *arg, uint32_t line TC_UNUSED, const char *what, bool ignored)
@@ -295,7 +296,8 @@ static const char *line_of(const struct gateway_cmd *c, const struct user *old, 
     const char *dir = c->directory ? c->directory : old ? cli_keep(path_text(&old->root)) : "/";
     const char *role = role_text(new_role(c, old), new_governance(c, old)), *owner = owner_text(c->uid ? &c->owner : old);
     bool confined = *dir && strcmp(dir, "/") != 0;
-    bool literal = confined && strpbrk(dir, " \t") && dir[strlen(dir) - 1] != '/'; /* a final slash says that the blanks are intended */
+    /* A final slash says that the blanks are intended. */
+    bool literal = confined && (strpbrk(dir, " \t") || strstr(dir, "\u00a0")) && dir[strlen(dir) - 1] != '/';
 
     return cli_keep(tc_asprintf("%s:%s%s%s%s%s%s", fields, role, *owner ? ":" : "", owner, confined ? ":" : "", confined ? dir : "",
                                 literal ? "/" : ""));
@@ -319,6 +321,8 @@ static int put_fields(struct gateway_cmd *c, const struct user *old, const char 
 
     if (!one)
         (void)cli_usage_error(c->cli, "a user name or directory cannot contain a line break");
+    else if (one->n == 0 && line[input_indent(line)] == ';') /* An invalid line of that kind is taken for a comment. */
+        (void)cli_usage_error(c->cli, "the account %s would be invalid; choose a name that does not begin with ;", cli_quote(c->name));
     else if (one->n > 0)
         status = store(c, old && old->comment ? cli_keep(tc_asprintf("%s\n%s", old->comment, line)) : line);
     if (status == 0 && !c->json)
@@ -346,6 +350,18 @@ static void say(struct gateway_cmd *c, const char *key, const char *value)
 
 /* ---- a password ---- */
 
+/* Whether standard input is a file with more text. A pipe is not examined, because its writer may keep it open. */
+static bool has_more_input(void)
+{
+    struct stat st;
+    int c = EOF;
+
+    if (fstat(STDIN_FILENO, &st) == 0 && S_ISREG(st.st_mode))
+        while ((c = getchar()) != EOF && isspace(c))
+            continue;
+    return c != EOF;
+}
+
 /* Reads the new password. An empty one keeps the current password. Returns 0 or an exit status. */
 static int read_password(struct gateway_cmd *c, bool has_one, char out[PASSWORD_SIZE])
 {
@@ -364,6 +380,11 @@ static int read_password(struct gateway_cmd *c, bool has_one, char out[PASSWORD_
     }
     if (!*out && !has_one)
         status = cli_usage_error(c->cli, "a new user needs a password; type it, or provide it on standard input");
+    problem = status == 0 ? input_literal_warning(out) : NULL; /* Dropping anything would change what the same file has always set. */
+    if (problem)
+        cli_note(c->cli, "warning: the password is used exactly as given: %s", problem);
+    if (has_more_input())
+        cli_note(c->cli, "warning: the input has several lines, but only the first is taken as the password");
     return status;
 }
 

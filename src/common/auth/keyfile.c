@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -134,24 +135,25 @@ static bool number(const char **p, char end, uint64_t max, uint64_t *ret)
 
 static bool value(const char *p, uint8_t ret[ENV_KEY_BYTES])
 {
-    size_t n, len = strcspn(p, " \t");
+    size_t n, len = strlen(p);
 
-    return p[len + strspn(p + len, " \t")] == '\0' && len == KEY_TEXT_SIZE - 1 &&
-           sodium_base642bin(ret, ENV_KEY_BYTES, p, len, NULL, &n, NULL, VARIANT) == 0 && n == ENV_KEY_BYTES;
+    return len == KEY_TEXT_SIZE - 1 && sodium_base642bin(ret, ENV_KEY_BYTES, p, len, NULL, &n, NULL, VARIANT) == 0 && n == ENV_KEY_BYTES;
 }
 
 static const char *parse_line(const char *p, struct keyfile_line *ret)
 {
     uint64_t key = 0, generation = 0, secret = 0;
 
-    *ret = (struct keyfile_line){.server = strncmp(p, "tercet-server ", 14) == 0};
-    if (!ret->server && strncmp(p, "tercet-client ", 14) != 0)
+    *ret = (struct keyfile_line){.server = strncasecmp(p, "tercet-server ", 14) == 0};
+    if (!ret->server && strncasecmp(p, "tercet-client ", 14) != 0)
         return "expected a line that starts with tercet-client or tercet-server";
     p += 14;
     if (!ret->server && (!number(&p, '.', KEY_NUMBER_MAX, &key) || !number(&p, ' ', KEY_GENERATION_MAX, &generation)))
         return "expected a key number such as 7.1 after tercet-client; copy the line again";
     if (!number(&p, ' ', UINT32_MAX, &secret))
         return "the secret number is missing or invalid; copy the line again";
+    if (strchr(p, ' ') && strcspn(p, " ") == KEY_TEXT_SIZE - 1)
+        return "unexpected text after the key; begin a comment with #";
     if (!value(p, ret->value))
         return "the line must end with a key of 43 characters; it was truncated or altered, so copy it again";
     ret->key = key;
@@ -173,10 +175,6 @@ static const char *add_line(const char *line, struct keyfile *k)
     struct keyfile_line l;
     const char *why;
 
-    if (line[0] == '#')
-        take_name(line, k);
-    if (line[0] == '#' || line[strspn(line, " \t")] == '\0')
-        return NULL;
     why = parse_line(line, &l);
     if (!why && k->n == KEYFILE_LINES)
         why = "too many keys; one is enough, or two while the secret is being rotated";
@@ -190,6 +188,24 @@ static const char *add_line(const char *line, struct keyfile *k)
     return why;
 }
 
+/* Copies as much of @s as fits, with one space for each run of blanks. Returns whether all of it fitted. */
+static bool copy_words(struct input_span s, char *out, size_t size)
+{
+    size_t at = 0, n = 0;
+
+    while (at < s.n && n < size - 1) {
+        size_t blank = input_blank(s.p + at, s.n - at);
+
+        if (!blank)
+            out[n++] = s.p[at++];
+        else if (n > 0 && out[n - 1] != ' ')
+            out[n++] = ' ';
+        at += blank;
+    }
+    out[n] = '\0';
+    return at == s.n;
+}
+
 int keyfile_parse(const char *text, const char *path, struct keyfile *ret, char *err, size_t err_size)
 {
     struct keyfile k = {0};
@@ -198,17 +214,18 @@ int keyfile_parse(const char *text, const char *path, struct keyfile *ret, char 
     int at = 0, r = -TC_E_CONFIG;
 
     text += input_bom(text, strlen(text));
-    while (*text && !why) {
-        size_t n;
+    for (size_t left = strlen(text), next; left > 0 && !why; text += next, left -= next) {
+        const struct input_span s = {text, input_line(text, left, &next)};
 
-        text += strspn(text, " \t");
-        n = strcspn(text, "\r\n");
         at++;
-        if (n >= sizeof line && text[0] != '#')
+        if (input_is_ignored(s)) {
+            (void)copy_words(s, line, sizeof line);
+            take_name(line, &k);
+        } else if (copy_words(input_trim(input_value(s, INPUT_COMMENT_MARKS)), line, sizeof line)) {
+            why = add_line(line, &k);
+        } else {
             why = "the line is too long for a key";
-        snprintf(line, sizeof line, "%.*s", (int)MIN(n, sizeof line - 1), text);
-        why = why ? why : add_line(line, &k);
-        text += n + (text[n] == '\r' && text[n + 1] == '\n' ? 2 : text[n] != '\0');
+        }
     }
     if (why) {
         snprintf(err, err_size, "%s:%d: %s", path, at, why);

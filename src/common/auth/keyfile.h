@@ -6,7 +6,7 @@
  *   tercet-server 1 SECRET      1 is the secret's number. The first such line is used to connect and to derive new keys.
  *   tercet-client 7.1 1 KEY     7.1 is the key's number and generation, and 1 is the secret from which it was derived.
  *
- * SECRET and KEY are 32 bytes, written as 43 characters of base64url. Lines that begin with # are comments; "key NAME." in a comment gives
+ * SECRET and KEY are 32 bytes, written as 43 characters of base64url. Comments are as in input.h; "key NAME." in a comment line gives
  * the key's name. A client key's generation rises each time the key is renewed.
  */
 #pragma once

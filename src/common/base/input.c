@@ -8,6 +8,7 @@
 #include "common/base/error.h"
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#define NO_BREAK_SPACE "\xc2\xa0"
 
 size_t input_bom(const char *text, size_t len)
 {
@@ -63,6 +64,119 @@ const char *input_read_line(FILE *f, char *out, size_t size)
     return input_decode(out, n - (n > 0 && out[n - 1] == '\r'));
 }
 
+/* ---- lines and values ---- */
+
+static const char *const quotes[][2] = {{"\"", "\""}, {"'", "'"}, {"\u201c", "\u201d"}, {"\u2018", "\u2019"}};
+
+struct input_span input_span_of(const char *text)
+{
+    return (struct input_span){text, strlen(text)};
+}
+
+static bool begins(struct input_span s, const char *with)
+{
+    return s.n >= strlen(with) && memcmp(s.p, with, strlen(with)) == 0;
+}
+
+static bool ends(struct input_span s, const char *with)
+{
+    return s.n >= strlen(with) && memcmp(s.p + s.n - strlen(with), with, strlen(with)) == 0;
+}
+
+static struct input_span skip(struct input_span s, size_t n)
+{
+    ASSERT(n <= s.n);
+    return (struct input_span){s.p + n, s.n - n};
+}
+
+size_t input_line(const char *text, size_t len, size_t *ret_next)
+{
+    size_t n = 0;
+
+    while (n < len && text[n] != '\n' && text[n] != '\r')
+        n++;
+    *ret_next = MIN(len, n + (n + 1 < len && text[n] == '\r' && text[n + 1] == '\n' ? 2 : 1));
+    return n;
+}
+
+size_t input_blank(const char *text, size_t len)
+{
+    return len && (*text == ' ' || *text == '\t') ? 1 : begins((struct input_span){text, len}, NO_BREAK_SPACE) ? 2 : 0;
+}
+
+static size_t last_blank(struct input_span s)
+{
+    return ends(s, " ") || ends(s, "\t") ? 1 : ends(s, NO_BREAK_SPACE) ? 2 : 0;
+}
+
+size_t input_indent(const char *text)
+{
+    size_t indent = 0;
+
+    for (size_t n; (n = input_blank(text + indent, strnlen(text + indent, 2))) > 0;)
+        indent += n;
+    return indent;
+}
+
+struct input_span input_trim(struct input_span s)
+{
+    while (input_blank(s.p, s.n))
+        s = skip(s, input_blank(s.p, s.n));
+    while (last_blank(s))
+        s.n -= last_blank(s);
+    return s;
+}
+
+bool input_is_ignored(struct input_span line)
+{
+    line = input_trim(line);
+    return line.n == 0 || *line.p == '#' || *line.p == ';';
+}
+
+const char *input_comment(struct input_span s, const char *marks)
+{
+    for (size_t i = 1; i < s.n; i++) {
+        if (s.p[i] && strchr(marks, s.p[i]) && last_blank((struct input_span){s.p, i}))
+            return s.p + i;
+    }
+    return NULL;
+}
+
+bool input_quoted(struct input_span s, const char *marks, struct input_span *ret)
+{
+    s = input_trim(s);
+    for (size_t i = 0; i < ARRAY_SIZE(quotes); i++) {
+        struct input_span inside, rest;
+        const char *end;
+
+        if (!begins(s, quotes[i][0]))
+            continue;
+        inside = skip(s, strlen(quotes[i][0]));
+        end = memmem(inside.p, inside.n, quotes[i][1], strlen(quotes[i][1]));
+        if (!end)
+            return false;
+        rest = skip(inside, (size_t)(end - inside.p) + strlen(quotes[i][1]));
+        if (rest.n > 0 && input_comment(rest, marks) != input_trim(rest).p)
+            return false;
+        *ret = (struct input_span){inside.p, (size_t)(end - inside.p)};
+        return true;
+    }
+    return false;
+}
+
+struct input_span input_value(struct input_span s, const char *marks)
+{
+    const char *comment;
+
+    if (input_quoted(s, marks, &s))
+        return s;
+    s = input_trim(s);
+    comment = input_comment(s, marks);
+    return comment ? input_trim((struct input_span){s.p, (size_t)(comment - s.p)}) : s;
+}
+
+/* ---- warnings ---- */
+
 /* Lower-case names do not count, because a dollar sign before such a letter is more often meant literally. */
 bool input_has_variable(const char *value)
 {
@@ -74,15 +188,10 @@ bool input_has_variable(const char *value)
     return false;
 }
 
-static bool has_outer_quote(const char *value)
+static bool has_outer_quote(struct input_span s)
 {
-    static const char *const quotes[] = {"\"", "'", "\xe2\x80\x9c", "\xe2\x80\x9d", "\xe2\x80\x98", "\xe2\x80\x99"};
-    size_t len = strlen(value);
-
-    for (size_t i = 0; i < ARRAY_SIZE(quotes); i++) {
-        size_t n = strlen(quotes[i]);
-
-        if (len >= n && (memcmp(value, quotes[i], n) == 0 || memcmp(value + len - n, quotes[i], n) == 0))
+    for (size_t i = 0; i < 2 * ARRAY_SIZE(quotes); i++) {
+        if (begins(s, quotes[i / 2][i % 2]) || ends(s, quotes[i / 2][i % 2]))
             return true;
     }
     return false;
@@ -90,24 +199,21 @@ static bool has_outer_quote(const char *value)
 
 static bool has_comment(const char *value)
 {
-    for (const char *s = value; *s; s++) {
-        bool after_blank = s > value && (s[-1] == ' ' || s[-1] == '\t');
-
-        if ((*s == '#' || *s == ';') && (s == value || after_blank))
-            return true;
-        if (after_blank && s[0] == '/' && s[1] == '/')
-            return true;
-    }
-    return false;
+    return *value == '#' || *value == ';' || input_comment(input_span_of(value), INPUT_COMMENT_MARKS) || strstr(value, " //") ||
+           strstr(value, "\t//");
 }
 
 const char *input_literal_warning(const char *value)
 {
+    const struct input_span s = input_span_of(value);
+
+    if (input_trim(s).n != s.n)
+        return "the leading or trailing space is part of the value";
     if (input_has_variable(value))
         return "variables are not expanded here, so the dollar sign is part of the value";
     if (value[0] == '~')
         return "~ does not stand for a home directory here, so it is part of the value";
-    if (has_outer_quote(value))
+    if (has_outer_quote(s))
         return "the quotation mark is part of the value";
     return has_comment(value) ? "what looks like a comment is part of the value" : NULL;
 }

@@ -505,6 +505,7 @@ static void fail_unknown_key(struct parser *p, const char *key)
 /* libinih's handler: one key. */
 static int on_key(void *user, const char *section, const char *key, const char *value)
 {
+    const struct input_span name = input_trim(input_span_of(key));
     struct parser *p = user;
 
     if (p->failed)
@@ -516,7 +517,8 @@ static int on_key(void *user, const char *section, const char *key, const char *
     for (size_t i = 0; i < ARRAY_SIZE(settings); i++) {
         char *text;
 
-        if (!section_is(p->section, settings[i].section) || strcasecmp(key, settings[i].key) != 0)
+        if (!section_is(p->section, settings[i].section) || strlen(settings[i].key) != name.n ||
+            strncasecmp(name.p, settings[i].key, name.n) != 0)
             continue;
         if (p->seen[i]) {
             fail(p, p->line, "%s is set twice in [%s]", key, p->section);
@@ -546,9 +548,8 @@ static int on_key(void *user, const char *section, const char *key, const char *
 /* "[ Meta.1 ]" is [meta.1]. */
 static void section_name(const char *from, const char *to, char *ret)
 {
-    for (; from < to; from++)
-        if (*from != ' ' && *from != '\t')
-            *ret++ = (char)tolower((unsigned char)*from);
+    for (; (from += input_indent(from)) < to; from++)
+        *ret++ = (char)tolower((unsigned char)*from);
     *ret = '\0';
 }
 
@@ -564,9 +565,10 @@ static char *next_line(char *str, int num, void *stream)
         return NULL;
     p->line++;
     end = p->text + strcspn(p->text, "\r\n"); /* \r alone: an old Mac's */
-    while (p->text < end && (*p->text == ' ' || *p->text == '\t'))
-        p->text++;
-    len = *p->text == '#' || *p->text == ';' ? 0 : (size_t)(end - p->text); /* a comment may be long */
+    p->text += input_indent(p->text);
+    len = (size_t)(end - p->text);
+    if (input_is_ignored((struct input_span){p->text, len})) /* a comment may be long */
+        len = 0;
     if (len > (size_t)num - 2) {
         fail(p, p->line, "the line is longer than %d characters", num - 2);
         len = 0;
@@ -584,7 +586,7 @@ static char *next_line(char *str, int num, void *stream)
         } else {
             section_name(str + 1, close, name);
             section_begin(p, name);
-            close += 1 + strspn(close + 1, " \t");
+            close += 1 + input_indent(close + 1);
             if (!strchr("#;\n", *close))
                 note(p, "ignoring the text after [%s]; put each key on its own line", name);
         }

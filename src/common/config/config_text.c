@@ -2,6 +2,7 @@
 /* Implements config_text.h. A file is compared and replaced under a lock on its directory. */
 #include "common/config/config_text.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -109,7 +110,18 @@ int config_text_commit(const char *path, const char *was, const char *text, char
 static char *first_word(char *line)
 {
     line += input_bom(line, strnlen(line, 3));
-    return line + strspn(line, " \t");
+    return line + input_indent(line);
+}
+
+/* Whether @word begins with the section header @head, apart from case and blanks. */
+static bool is_header(const char *word, const char *head)
+{
+    for (; *head; head++, word++) {
+        word += input_indent(word);
+        if (tolower((unsigned char)*word) != *head)
+            return false;
+    }
+    return true;
 }
 
 char *config_text_remove_node(char *text, const char *kind, uint32_t id)
@@ -124,7 +136,7 @@ char *config_text_remove_node(char *text, const char *kind, uint32_t id)
         end = line + strcspn(line, "\n");
         end += *end == '\n';
         if (*word == '[')
-            skip = strncasecmp(word, head, strlen(head)) == 0;
+            skip = is_header(word, head);
         if (!skip) {
             memcpy(out + n, line, (size_t)(end - line));
             n += (size_t)(end - line);
@@ -171,8 +183,8 @@ static char *find_key(char *text, const char *kind, uint32_t id, const char *key
 
         end = line + strcspn(line, "\n");
         if (*word == '[')
-            within = strncasecmp(word, head, strlen(head)) == 0;
-        else if (within && strncasecmp(word, key, n) == 0 && word[n] && strchr(" \t=:", word[n]))
+            within = is_header(word, head);
+        else if (within && strncasecmp(word, key, n) == 0 && word[n] && (input_indent(word + n) || strchr("=:", word[n])))
             found = word;
     }
     free(head);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements config_value.h. It tolerates the no-break spaces and typographic quotes that come with text copied from documents. */
+/* Implements config_value.h. */
 #include "common/config/config_value.h"
 
 #include <inttypes.h>
@@ -30,47 +30,12 @@ const char *config_format_number(uint64_t value, enum config_type type, char out
     return out;
 }
 
-/* Returns the length of the space, tab or no-break space at @s, or 0. */
-static size_t blank_at(const char *s)
-{
-    return *s == ' ' || *s == '\t' ? 1 : s[0] == '\xc2' && s[1] == '\xa0' ? 2 : 0;
-}
-
-static char *trimmed(const char *s, size_t n)
-{
-    while (n && blank_at(s)) {
-        n -= MIN(n, blank_at(s));
-        s += blank_at(s);
-    }
-    while (n && (blank_at(s + n - 1) == 1 || (n > 1 && blank_at(s + n - 2) == 2)))
-        n -= blank_at(s + n - 1) == 1 ? 1 : 2;
-    return tc_asprintf("%.*s", (int)n, s);
-}
-
+/* In a file, libinih has already dropped a comment that begins with a semicolon. In an option, that is part of the value. */
 char *config_read_text(const char *value)
 {
-    static const char *const quotes[][2] = {{"\"", "\""}, {"'", "'"}, {"\xe2\x80\x9c", "\xe2\x80\x9d"}}; /* and typographic ones */
-    char *text = trimmed(value, strlen(value)), *plain;
-    size_t n = 0;
+    const struct input_span text = input_value(input_span_of(value), "#");
 
-    for (size_t i = 0; i < ARRAY_SIZE(quotes); i++) {
-        const char *begin = text + strlen(quotes[i][0]), *end;
-
-        if (strncmp(text, quotes[i][0], strlen(quotes[i][0])) != 0 || !(end = strstr(begin, quotes[i][1])))
-            continue;
-        n = strlen(quotes[i][1]);
-        if (end[n] != '\0' && (!blank_at(end + n) || end[n + strspn(end + n, " \t")] != '#'))
-            break; /* Quotes around only a part of the value belong to the value. */
-        plain = tc_asprintf("%.*s", (int)(end - begin), begin);
-        free(text);
-        return plain;
-    }
-    for (n = 0; text[n]; n++)
-        if (text[n] == '#' && n > 0 && (text[n - 1] == ' ' || text[n - 1] == '\t'))
-            break;
-    plain = trimmed(text, n);
-    free(text);
-    return plain;
+    return tc_asprintf("%.*s", (int)text.n, text.p);
 }
 
 char *config_read_endpoint(const char *value)

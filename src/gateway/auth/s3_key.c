@@ -58,13 +58,13 @@ const char *s3_key_secret_problem(const char *secret)
 /* If @line is "[export] NAME = VALUE" for this @name in either case, returns the value. */
 static char *assigned_value(char *line, const char *name)
 {
-    line += strspn(line, " \t");
+    line += input_indent(line);
     if (strncmp(line, "export ", strlen("export ")) == 0)
         line += strlen("export ");
     if (strncasecmp(line, name, strlen(name)) != 0)
         return NULL;
     line += strlen(name);
-    line += strspn(line, " \t");
+    line += input_indent(line);
     return *line == '=' ? line + 1 : NULL;
 }
 
@@ -84,7 +84,7 @@ static const char *secret_warning(const char *secret)
 {
     size_t len = strlen(secret), name = strspn(secret, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_");
 
-    if (secret[0] == ' ' || secret[len - 1] == ' ')
+    if (input_trim(input_span_of(secret)).n != len)
         return "the leading or trailing space is part of the secret";
     if (strcasestr(secret, "secret_access_key"))
         return "the name of the setting is part of the secret";
@@ -107,7 +107,7 @@ const char *s3_key_find_secret(char *text, const char **ret_secret, const char *
     for (char *line; (line = strsep(&text, "\r\n"));) {
         char *value = assigned_value(line, "AWS_SECRET_ACCESS_KEY");
 
-        if (!line[strspn(line, " \t")])
+        if (!line[input_indent(line)])
             continue;
         if (value && value[strspn(value, " \t\"")] == '$')
             return "AWS_SECRET_ACCESS_KEY is set to a variable, which is not expanded; give the secret itself";

@@ -148,30 +148,48 @@ static const char *find_comment(const char *text, size_t n)
     return NULL;
 }
 
-/* Takes the next field from @rest, without the blanks around it. A comment ends the line. Returns "" if no field is left. */
+/* An S3 secret may contain anything, so only what earlier releases dropped is dropped from it. */
+static struct input_span secret_field(struct input_span s, const char **ret_comment)
+{
+    *ret_comment = find_comment(s.p, s.n);
+    if (*ret_comment)
+        s.n = (size_t)(*ret_comment - s.p);
+    while (is_blank(s.p[s.n - 1]))
+        s.n--;
+    return (struct input_span){s.p + strspn(s.p, BLANKS), s.n - strspn(s.p, BLANKS)};
+}
+
+/* Takes the next field from @rest, without the blanks and quotes around it. A comment ends the line. Returns "" if no field is left. */
 static char *next_field(char **rest, struct user *u)
 {
     static char none[] = "";
-    const char *comment = *rest ? find_comment(*rest, strcspn(*rest, ":")) : NULL;
-    char *field;
-    size_t n;
+    struct input_span s, value;
+    const char *comment;
+    char *field = *rest;
 
-    if (!*rest)
+    if (!field)
         return none;
-    if (comment) {
-        u->comment = tc_strdup(comment);
-        (*rest)[comment - *rest] = '\0';
+    s = (struct input_span){field, strcspn(field, ":")};
+    if (strncmp(field + strspn(field, BLANKS), "$s3", 3) == 0) {
+        value = secret_field(s, &comment);
+    } else {
+        comment = input_comment(s, INPUT_COMMENT_MARKS);
+        value = input_value((struct input_span){field, comment ? (size_t)(comment - field) : s.n}, "");
     }
-    field = strsep(rest, ":");
-    field += strspn(field, BLANKS);
-    for (n = strlen(field); n > 0 && is_blank(field[n - 1]); n--)
-        field[n - 1] = '\0';
+    if (comment)
+        u->comment = tc_asprintf("#%s", comment + 1);
+    *rest = field[s.n] && !comment ? field + s.n + 1 : NULL;
+    field += value.p - field;
+    field[value.n] = '\0';
     return field;
 }
 
 static bool is_directory_next(const char *rest)
 {
-    return rest && rest[strspn(rest, BLANKS)] == '/';
+    struct input_span s = input_trim(input_span_of(rest ? rest : ""));
+
+    (void)input_quoted(s, INPUT_COMMENT_MARKS, &s);
+    return s.n > 0 && *s.p == '/';
 }
 
 /*
@@ -187,14 +205,19 @@ static const char *directory_warning(const char *text)
         return NULL;
     if (input_has_variable(text))
         return "variables are not expanded here; write out the directory, or end it with / if the dollar sign is part of its name";
-    if (find_comment(text, n))
-        return "the text after # is part of the directory name; move a comment to its own line, or end the directory with /";
-    return is_blank(text[n - 1]) ? "the trailing white space is part of the directory name; remove it, or end the directory with /" : NULL;
+    if (input_comment(input_span_of(text), INPUT_COMMENT_MARKS))
+        return "the text after # or ; is part of the directory name; move a comment to its own line, or end the directory with /";
+    if (input_trim(input_span_of(text)).n != n)
+        return "the trailing white space is part of the directory name; remove it, or end the directory with /";
+    return NULL;
 }
 
 /* Reads [UID:GID][:DIRECTORY]. */
 static const char *read_tail(char *rest, struct user *u, const char **ret_warning)
 {
+    struct input_span inside;
+    const char *warning;
+
     if (!is_directory_next(rest)) {
         const char *uid = next_field(&rest, u), *gid = is_directory_next(rest) ? "" : next_field(&rest, u);
 
@@ -206,9 +229,18 @@ static const char *read_tail(char *rest, struct user *u, const char **ret_warnin
     }
     if (!is_directory_next(rest))
         return *next_field(&rest, u) || rest ? "the directory must begin with /" : NULL;
-    rest += strspn(rest, BLANKS);
-    if (directory_warning(rest))
-        *ret_warning = directory_warning(rest);
+    rest += input_indent(rest);
+    if (input_quoted(input_span_of(rest), INPUT_COMMENT_MARKS, &inside)) {
+        const char *comment = input_comment(input_span_of(inside.p + inside.n), INPUT_COMMENT_MARKS);
+
+        u->comment = comment ? tc_asprintf("#%s", comment + 1) : NULL;
+        rest += inside.p - rest;
+        rest[inside.n] = '\0';
+        warning = input_has_variable(rest) ? directory_warning(rest) : NULL;
+    } else {
+        warning = directory_warning(rest);
+    }
+    *ret_warning = warning ? warning : *ret_warning;
     return read_directory(rest, &u->root);
 }
 
@@ -230,6 +262,21 @@ static const char *read_role(char *text, struct user *u)
     return NULL;
 }
 
+/* Earlier releases take names and S3 secrets literally, so these stay as they are. */
+static const char *line_warning(const char *name, const char *hash)
+{
+    const struct input_span s = input_span_of(name), secret = input_span_of(hash_s3_secret(hash) ? hash : "");
+    struct input_span inside;
+
+    if (name[input_indent(name)] == ';')
+        return "the semicolon is part of the user name, so this account is enabled; use # to disable it";
+    if (input_trim(s).n != s.n)
+        return "the leading or trailing space is part of the user name";
+    if (input_quoted(s, "", &inside))
+        return "the quotation marks are part of the user name";
+    return input_trim(secret).n != secret.n || input_comment(secret, ";") ? "the trailing space or comment is part of the S3 secret" : NULL;
+}
+
 /* Reads @line into @u. Returns NULL, or the reason why the line is invalid. */
 static const char *read_line(const char *line, const uint8_t *salt, struct user *u, const char **ret_warning)
 {
@@ -243,8 +290,8 @@ static const char *read_line(const char *line, const uint8_t *salt, struct user 
     if (!why)
         why = encoded ? s3_key_decode(u) : name_problem(name);
     u->root.dir = true;
-    if (!why && (is_blank(name[0]) || is_blank(name[strlen(name) - 1])))
-        *ret_warning = "the leading or trailing space is part of the user name";
+    if (!why)
+        *ret_warning = line_warning(name, u->hash);
     if (!why && !encoded)
         why = hash_problem(u->hash);
     if (!why)
@@ -274,11 +321,9 @@ static void take_line(struct reader *r, const char *text, size_t n)
     struct user *u;
     char *line;
     const char *why, *warning = NULL;
-    size_t indent = 0;
+    const struct input_span words = input_trim((struct input_span){text, n});
 
-    while (indent < n && is_blank(text[indent]))
-        indent++;
-    if (indent == n || text[indent] == '#')
+    if (words.n == 0 || *words.p == '#')
         return;
     line = tc_malloc(n + 1);
     memcpy(line, text, n);
@@ -291,7 +336,8 @@ static void take_line(struct reader *r, const char *text, size_t n)
             why = strcmp(us->list[i]->name, u->name) == 0 ? "duplicate user name; the earlier line is in effect" : NULL;
     }
     if (why) {
-        r->problem(r->arg, r->line, why, true);
+        if (*words.p != ';') /* A comment. Only a valid line is an account whose name begins with that. */
+            r->problem(r->arg, r->line, why, true);
         user_unref(u);
     } else {
         if (warning)
@@ -302,16 +348,6 @@ static void take_line(struct reader *r, const char *text, size_t n)
     free(line);
 }
 
-size_t users_line(const char *text, size_t len, size_t *ret_next)
-{
-    size_t n = 0;
-
-    while (n < len && text[n] != '\n' && text[n] != '\r')
-        n++;
-    *ret_next = MIN(len, n + (n + 1 < len && text[n] == '\r' && text[n + 1] == '\n' ? 2 : 1));
-    return n;
-}
-
 bool users_line_is_for(const char *text, size_t len, const char *name, bool *ret_encoded)
 {
     char *line = tc_asprintf("%.*s", (int)len, text), *rest = line;
@@ -319,7 +355,7 @@ bool users_line_is_for(const char *text, size_t len, const char *name, bool *ret
     bool has_fields, encoded, is_for;
 
     *u = (struct user){.refs = 1, .name = tc_strdup(strsep(&rest, ":"))};
-    has_fields = rest && u->name[strspn(u->name, BLANKS)] != '#';
+    has_fields = rest && u->name[input_indent(u->name)] != '#';
     u->hash = tc_strdup(next_field(&rest, u));
     encoded = s3_key_is_encoded(u->hash);
     if (encoded)
@@ -342,7 +378,7 @@ struct users *users_parse(const char *text, size_t len, const uint8_t *salt, use
     }
     for (size_t at = input_bom(text, len), next; at < len; at += next) {
         r.line++;
-        take_line(&r, text + at, users_line(text + at, len - at, &next));
+        take_line(&r, text + at, input_line(text + at, len - at, &next));
     }
     return r.users;
 }

@@ -66,8 +66,6 @@ struct users {
 
 /* Reads a numeric uid or gid. */
 TC_MUST_CHECK bool users_read_id(const char *text, uint32_t *ret);
-/* Returns the length of the first line of @text. @ret_next is the offset of the next line: lines end with LF, CRLF or CR. */
-size_t users_line(const char *text, size_t len, size_t *ret_next);
 /*
  * Whether the line in the @len bytes at @text is meant for the user @name, even if it is invalid. If so, @ret_encoded says whether it has
  * the form that can limit an S3 key.

@@ -136,6 +136,15 @@ def passwords(top):
         status, said = run('tercet', 'gateway', 'user', 'anna', '--users=' + users, stdin=content)
         stored = read(users).split(b':')[1]
         assert status == 0 and crypt(b'a long password', stored) == stored, (content, said)
+        assert 'warning' not in said, said
+    for password, why in (('a long password ', 'space'), ('a long password\u00a0', 'space'), ('"a long password"', 'quotation mark'),
+                          ('# for anna', 'comment')):
+        status, said = run('tercet', 'gateway', 'user', 'anna', '--users=' + users, stdin=password.encode() + b'\n')
+        stored = read(users).split(b':')[1]
+        assert status == 0 and crypt(password.encode(), stored) == stored and why in said and password not in said, (password, said)
+    with open(write(top + '/password', '\nanother password\n'), encoding='ascii') as f:
+        done = subprocess.run([program('tercet'), 'gateway', 'user', 'anna', '--users=' + users], stdin=f, capture_output=True, check=True)
+        assert b'only the first' in done.stderr, done
     before = read(users)
     for encoding in UTF16:
         status, said = run('tercet', 'gateway', 'user', 'anna', '--users=' + users, stdin='a long password\n'.encode(encoding))
@@ -157,6 +166,53 @@ def users_file(top):
         for command in ['list'], ['token', 'bea']:
             status, said = run('tercet', 'gateway', *command, users)
             assert status != 0 and 'UTF-16' in said and read(top + '/users') == text.encode(encoding), (encoding, command, said)
+
+
+@suite.case
+def users_lines(top):
+    users = '--users=' + top + '/users'
+    assert run('tercet', 'gateway', 'token', 'anna', users)[0] == 0
+    token = read(top + '/users').decode().split(':')[1]
+
+    def parse(line):
+        write(top + '/users', '; comment: a\n\u00a0\n' + line.replace('HASH', token) + '\n')
+        done = subprocess.run([program('tercet'), 'gateway', 'list', '--json', users], capture_output=True, text=True, check=True)
+        (user,) = json.loads(done.stdout)
+        return user['name'], user['role'], user['directory'], 'warning' in done.stderr
+
+    for line in ('anna:"HASH":\'Write\':"/a #b" # new', 'anna:\u00a0HASH\u00a0: write\u00a0:7:"7":\u00a0\u201c/a #b\u201d ; new'):
+        assert parse(line) == ('anna', 'write', '/a #b', False), line
+    assert parse('anna:HASH:write ; new') == ('anna', 'write', '/', False)
+    # What earlier releases accepted keeps its meaning.
+    for name, directory in (';anna', '/a'), ('"anna"', '/a'), ('anna\u00a0', '/a'), ('anna', '/a ;b'), ('anna', '/a\u00a0'):
+        assert parse('%s:HASH:write:%s' % (name, directory)) == (name, 'write', directory, True), (name, directory)
+    assert parse('anna:$s3$0123456789 ;abcdef:write') == ('anna', 'write', '/', True)
+
+
+@suite.case
+def key_files(top):
+    key = 'A' * 43
+    plain = 'tercet-server 1 %s\n' % key
+    for form in ('; note\n\u00a0Tercet-Server\t1\u00a0 %s\u00a0', 'tercet-server 1 %s # since May', '"tercet-server 1 %s" ; ' + 'x' * 300):
+        assert 'already holds this key' in run('tercet', 'key', 'install', '--key=' + write(top + '/key', form % key), stdin=plain.encode())[1]
+    assert 'unexpected text after the key' in run('tercet', 'key', 'install', '--key=' + top + '/new', stdin=plain[:-1].encode() + b' May')[1]
+
+
+@suite.case
+def no_break_spaces(top):
+    config = '--config=' + write(top + '/tercet.conf', """\u00a0# copied from a web page
+[_cluster_]_# ours
+__name_=_office_# not part of it
+_
+[meta.1]
+endpoint = m:1
+data = /a
+[storage.1]
+endpoint = m:2
+data = /b
+""".replace('_', '\u00a0'))
+    status, said = run('tercet', 'status', '--check-config', config)
+    assert status == 0 and 'cluster office,' in said, said
 
 
 @suite.case
@@ -195,8 +251,8 @@ def mount_options(top):
 
 def main():
     os.umask(0o077)
-    for step in suite.chosen(variables, literal_directory, link_without_configuration, secrets, passwords, users_file, mirror_definitions,
-                             mount_options):
+    for step in suite.chosen(variables, literal_directory, link_without_configuration, secrets, passwords, users_file, users_lines,
+                             key_files, no_break_spaces, mirror_definitions, mount_options):
         with tempfile.TemporaryDirectory(prefix='tercet-test-') as top:
             step(top)
         print(step.__name__ + ': ok', flush=True)
