@@ -14,19 +14,38 @@
 #define ROUND_MAX_MS 5000u
 #define ROUNDS_PER_DELAY 3u
 #define RETRY_MAX_MS 300000u
+/* A notifier that has been refused for so long delivers without the locks. Until then, a lock can expire and its next holder deliver. */
+#define PATIENCE_MS (NOTIFY_LOCK_MS + NOTIFY_DELIVERY_MS + 2 * ASK_MS)
 #define LEDGER_FILE "notified.json"
 
 struct target_state {
     struct watch watch;
     char *error; /* of the last delivery, for as long as something is due */
     uint64_t retry_ms, backoff_ms;
+    uint64_t patient_until_ms; /* 0 unless the locks have been refused since the last attempt */
+};
+
+/* The ledger is written by a job, because the disk may be frozen. While the job runs, it owns all of this. */
+struct saving {
+    struct env_queue queue;
+    struct env_job job;
+    const char *dir;
+    char *text;
+    bool failed;
+};
+
+/* The metadata servers that take part in a round. */
+struct servers {
+    const char *endpoints[TOOL_MEMBERS_MAX];
+    unsigned n;
 };
 
 struct notifier {
     struct notifier_config cfg;
     struct target_state states[NOTIFY_TARGETS_MAX];
     struct ledger ledger;
-    bool unsaved;
+    bool unsaved, is_saving;
+    struct saving saving;
     unsigned turn; /* the target that is considered first */
     uint64_t interval_ms;
     uint64_t test_wanted, test_done;
@@ -40,9 +59,29 @@ static uint64_t now_ms(const struct notifier *n)
 
 /* ---- the saved ledger, which covers a restart of all servers ---- */
 
+static void save_run(struct env_job *j)
+{
+    struct saving *s = container_of(j, struct saving, job);
+    char *from = tc_asprintf("%s/" LEDGER_FILE ".new", s->dir), *to = tc_asprintf("%s/" LEDGER_FILE, s->dir);
+
+    s->failed = !s->text || vfs_write_text(vfs_posix(), s->dir, LEDGER_FILE ".new", s->text) < 0 || rename(from, to) < 0;
+    free(from);
+    free(to);
+}
+
+static void save_done(struct env_job *j)
+{
+    struct notifier *n = container_of(j, struct notifier, saving.job);
+
+    if (n->saving.failed) /* The next round tries again. */
+        LOG_DEBUG("notify", "cannot save the list of announced problems", "dir=%s", n->cfg.dir);
+    n->unsaved = n->unsaved || n->saving.failed;
+    n->is_saving = false;
+    free(TAKE(n->saving.text));
+}
+
 static void save(struct notifier *n)
 {
-    char *from = tc_asprintf("%s/" LEDGER_FILE ".new", n->cfg.dir), *to = tc_asprintf("%s/" LEDGER_FILE, n->cfg.dir), *text;
     json_t *rows = json_array();
 
     for (size_t i = 0; i < n->ledger.n; i++) {
@@ -51,14 +90,11 @@ static void save(struct notifier *n)
         json_array_append_new(rows, json_pack("[I, I, I, I, o]", (json_int_t)e->target, (json_int_t)e->id, (json_int_t)e->stamp,
                                               (json_int_t)e->subject, json_name(e->problem ? e->problem : "")));
     }
-    text = json_dumps(rows, JSON_COMPACT);
-    n->unsaved = !text || vfs_write_text(vfs_posix(), n->cfg.dir, LEDGER_FILE ".new", text) < 0 || rename(from, to) < 0;
-    if (n->unsaved)
-        LOG_DEBUG("notify", "cannot save the list of announced problems", "file=%s", to); /* The next round tries again. */
+    n->saving.text = json_dumps(rows, JSON_COMPACT);
     json_decref(rows);
-    free(text);
-    free(from);
-    free(to);
+    n->unsaved = false;
+    n->is_saving = true;
+    env_job_submit(n->cfg.f->env, &n->saving.queue, &n->saving.job);
 }
 
 static void load(struct notifier *n)
@@ -102,23 +138,26 @@ static char *trouble_of(const struct notifier *n)
     return text;
 }
 
-/* Returns whether the server lets this notifier deliver. One that refuses the request, as an older release does, has no say. */
+/* Returns whether the server lets this notifier deliver. One that is silent, or rejects the request like an old release, has no say. */
 static bool take_answer(struct notifier *n, struct rpc_answer *a)
 {
     struct notify_sync_res res;
     int r = rpc_decode(a, &notify_sync_res_schema, &res);
 
     if (r < 0)
-        return a->frame != NULL;
+        return true;
     /* Ages count from the request, or each round trip would make a problem appear to have been seen a little later. */
     r = ledger_merge(&n->ledger, res.entries.items, res.entries.n, (a->came_at - a->took) / NS_PER_MS);
     n->unsaved = n->unsaved || r > 0;
     n->test_wanted = res.test ? res.test : n->test_wanted;
-    return r >= 0 && res.locked;
+    return res.locked;
 }
 
-/* Merges ledgers with the servers that have responded to @r. Returns whether all of them have given @token the lock on @target. */
-static bool exchange(struct notifier *n, const struct report *r, uint64_t token, uint64_t target)
+/*
+ * Merges ledgers with @servers. Returns false if one has refused @token the lock on @target. Those that are silent leave the round, unless
+ * they may have granted a lock that is still to be released.
+ */
+static bool exchange(struct notifier *n, struct servers *servers, uint64_t token, uint64_t target)
 {
     struct notify_result results[NOTIFY_TARGETS_MAX];
     char *trouble = trouble_of(n);
@@ -126,24 +165,23 @@ static bool exchange(struct notifier *n, const struct report *r, uint64_t token,
                                    .token = token, .lock = target, .trouble = wire_str_of(trouble), .test = n->test_done,
                                    .results = {results, n->test_done ? n->cfg.targets->n : 0}};
     struct rpc_answer answers[TOOL_MEMBERS_MAX];
-    const char *endpoints[TOOL_MEMBERS_MAX];
-    unsigned count = 0;
+    const unsigned count = servers->n;
     bool locked = true;
 
     for (unsigned i = 0; i < body.results.n; i++)
         results[i] = (struct notify_result){wire_str_of(n->cfg.targets->items[i].name),
                                             wire_str_of(n->test_errors[i] ? n->test_errors[i] : "")};
-    for (unsigned i = 0; i < r->s.n && count < TOOL_MEMBERS_MAX; i++) {
-        if (r->s.servers[i].present)
-            endpoints[count++] = r->m.endpoints[i];
-    }
     if (count)
-        rpc_ask(n->cfg.f, endpoints, count,
+        rpc_ask(n->cfg.f, servers->endpoints, count,
                 &(struct rpc_request){.type = MSG_NOTIFY_SYNC, .body = &body, .timeout_ms = ASK_MS, .once = true}, answers);
     free(body.entries.items);
     free(trouble);
-    for (unsigned i = 0; i < count; i++)
+    servers->n = 0;
+    for (unsigned i = 0; i < count; i++) {
         locked = take_answer(n, &answers[i]) && locked;
+        if (answers[i].frame || target)
+            servers->endpoints[servers->n++] = servers->endpoints[i];
+    }
     rpc_answers_fini(answers, count);
     return locked;
 }
@@ -177,9 +215,10 @@ static void set_error(struct notifier *n, struct target_state *s, char *error)
     s->error = error;
     s->backoff_ms = error ? MIN(MAX(2 * s->backoff_ms, n->interval_ms), (uint64_t)RETRY_MAX_MS) : 0;
     s->retry_ms = now_ms(n) + s->backoff_ms;
+    s->patient_until_ms = 0;
 }
 
-static void run_test(struct notifier *n, const struct report *r)
+static void run_test(struct notifier *n, const struct report *r, struct servers *servers)
 {
     n->test_done = n->test_wanted;
     for (unsigned i = 0; i < n->cfg.targets->n; i++) {
@@ -188,7 +227,7 @@ static void run_test(struct notifier *n, const struct report *r)
         if (!n->test_errors[i]) /* The target works again, so whatever is due need not wait. */
             set_error(n, &n->states[i], NULL);
     }
-    (void)exchange(n, r, 0, 0);
+    (void)exchange(n, servers, 0, 0);
 }
 
 static void make_plan(struct notifier *n, unsigned i, struct plan *out)
@@ -216,15 +255,23 @@ static bool has_time(const struct notifier *n, const struct target_state *s)
     return now_ms(n) + NOTIFY_DELIVERY_MS + ASK_MS < s->watch.ended_ms + NOTIFY_LOCK_MS;
 }
 
+/* Notes that the locks were refused. Their holder may never manage to deliver, and a duplicate is better than silence. */
+static bool loses_patience(struct notifier *n, struct target_state *s)
+{
+    if (!s->patient_until_ms)
+        s->patient_until_ms = now_ms(n) + PATIENCE_MS;
+    return now_ms(n) >= s->patient_until_ms;
+}
+
 /* Returns whether it has attempted a delivery. */
-static bool serve_target(struct notifier *n, const struct report *r, unsigned i)
+static bool serve_target(struct notifier *n, const struct report *r, struct servers *servers, unsigned i)
 {
     struct target_state *s = &n->states[i];
     uint64_t token = env_random(n->cfg.f->env) | 1;
     struct plan plan = {0};
     bool attempted;
 
-    if (exchange(n, r, token, s->watch.target))
+    if (exchange(n, servers, token, s->watch.target) || loses_patience(n, s))
         make_plan(n, i, &plan); /* The previous holder of the lock may have sent it. */
     attempted = plan.n > 0 && has_time(n, s) && n->cfg.server_runs();
     if (attempted)
@@ -234,7 +281,7 @@ static bool serve_target(struct notifier *n, const struct report *r, unsigned i)
 
         n->unsaved = n->unsaved || merged > 0;
     }
-    (void)exchange(n, r, token, 0);
+    (void)exchange(n, servers, token, 0);
     plan_fini(&plan);
     return attempted;
 }
@@ -259,20 +306,25 @@ static void observe(struct notifier *n, struct report *r)
 
 uint64_t notifier_round(struct notifier *n)
 {
+    struct servers servers = {.n = 0};
     bool attempted = false;
     struct report r;
 
     report_init(&r, n->cfg.members);
     observe(n, &r);
-    (void)exchange(n, &r, 0, 0);
+    for (unsigned i = 0; i < r.s.n && servers.n < TOOL_MEMBERS_MAX; i++) {
+        if (r.s.servers[i].present)
+            servers.endpoints[servers.n++] = r.m.endpoints[i];
+    }
+    (void)exchange(n, &servers, 0, 0);
     for (unsigned k = 0; k < n->cfg.targets->n && !attempted; k++) {
         unsigned i = n->turn++ % n->cfg.targets->n;
 
-        attempted = is_due(n, i) && serve_target(n, &r, i);
+        attempted = is_due(n, i) && serve_target(n, &r, &servers, i);
     }
     if (n->test_wanted != n->test_done)
-        run_test(n, &r);
-    if (n->unsaved && n->cfg.server_runs())
+        run_test(n, &r, &servers);
+    if (n->unsaved && !n->is_saving && n->cfg.server_runs())
         save(n);
     report_fini(&r);
     /* The jitter separates notifiers that have each got only some of the locks. */
@@ -283,7 +335,10 @@ struct notifier *notifier_new(const struct notifier_config *config)
 {
     struct notifier *n = tc_calloc(1, sizeof *n);
 
-    *n = (struct notifier){.cfg = *config, .interval_ms = ROUND_MAX_MS};
+    *n = (struct notifier){.cfg = *config, .interval_ms = ROUND_MAX_MS,
+                           .saving = {.job = {.run = save_run, .done = save_done}, .dir = config->dir}};
+    env_queue_init(config->f->env, &n->saving.queue, false);
+    n->saving.queue.apart = true;
     for (unsigned i = 0; i < config->targets->n; i++) {
         watch_init(&n->states[i].watch, &config->targets->items[i]);
         n->interval_ms = MIN(n->interval_ms, config->targets->items[i].delay_ms / ROUNDS_PER_DELAY);
@@ -294,6 +349,8 @@ struct notifier *notifier_new(const struct notifier_config *config)
 
 void notifier_free(struct notifier *n)
 {
+    while (n->is_saving)
+        (void)fiber_sleep_ms(n->cfg.f, 10);
     for (unsigned i = 0; i < n->cfg.targets->n; i++) {
         watch_fini(&n->states[i].watch);
         free(n->states[i].error);

@@ -5,6 +5,8 @@
  *
  *   lock the target at all of those servers ──► decide again ──► deliver ──► record the result there and unlock
  *
+ * A server that is silent has no say, and a refusal delays a message only for a limited time.
+ *
  * It blocks, and is therefore a process of its own.
  */
 #pragma once

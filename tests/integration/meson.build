@@ -6,6 +6,7 @@ executable('relay-driver', 'programs/relay-driver.c', dependencies: [admin_dep, 
 executable('library-threads', 'programs/library-threads.c', dependencies: [libtercet_dep, threads_dep])
 executable('liar', 'programs/liar.c', dependencies: [admin_dep])
 executable('class-driver', 'programs/class-driver.c', dependencies: [admin_dep])
+executable('notify-holder', 'programs/notify-holder.c', dependencies: [admin_dep])
 executable('call-32', 'programs/call-32.c', override_options: ['b_sanitize=none'])
 if have_csi
   executable('csi-driver', 'programs/csi-driver.c', dependencies: [csi_dep])

@@ -9,6 +9,7 @@ import http.server
 import json
 import os
 import shutil
+import signal
 import socketserver
 import ssl
 import subprocess
@@ -16,7 +17,7 @@ import threading
 
 import suite
 import manual
-from cluster import Cluster, read, skip, wait_until
+from cluster import BUILD, Cluster, read, skip, wait_until
 
 suite.declare()
 
@@ -143,9 +144,14 @@ def expect(code, subject, *changes):
     assert told()[code, subject] == list(changes), told()
 
 
+def start_hook(c, web):
+    assert configure(c, '[hook]\nurl = http://%s/%s\n' % (web, SECRET) + QUICK, 'hook') == {('hook', None)}
+    Web.calls.clear()
+
+
 @suite.case
 def failovers(c, web):
-    assert configure(c, '[hook]\nurl = http://%s/%s\n' % (web, SECRET) + QUICK, 'hook') == {('hook', None)}
+    start_hook(c, web)
     Web.status = 503
     c.daemons['storage-2'].kill()
     assert 'target hook: the webhook returned HTTP status 503' in wait_until('the failure', lambda: failures(c), 90)[0]['what']
@@ -180,6 +186,49 @@ def failovers(c, web):
     print('ok: each problem is resolved once after a restart of all servers')
 
 
+def announced(code, subject):
+    """Duplicates are allowed while something is half broken."""
+    wait_until('%s of %s is announced' % (code, subject), lambda: 'new' in told()[code, subject], 180)
+
+
+@suite.case
+def held_lock(c, web):
+    """One notifier always has the lock at one server, and another server is stopped."""
+    start_hook(c, web)
+    c.daemons['storage-1'].kill()
+    announced('node_down', 1)
+    saved = c.data('meta-1') + '/notified.json'
+    target = wait_until('the saved ledger', lambda: os.path.exists(saved) and json.loads(read(saved)), 60)[0][0]
+    endpoint = next(m['endpoint'] for m in c.status()['members'] if m['id'] == 1)
+    with subprocess.Popen([BUILD + '/tests/integration/notify-holder', c.key, endpoint, str(target)], stdout=subprocess.PIPE) as holder:
+        try:
+            assert holder.stdout.readline() == b'locked\n'
+            c.daemons['meta-3'].signal(signal.SIGSTOP)
+            announced('server_down', 3)
+        finally:
+            holder.kill()
+    c.daemons['meta-3'].signal(signal.SIGCONT)
+    c.daemons['storage-1'].start()
+    wait_until('everything is resolved', lambda: all(history[-1] == 'resolved' for history in told().values() if history), 150)
+    print('ok: a lock that is never released only delays a message')
+
+
+@suite.case
+def frozen_disks(c, web):
+    """No notifier can save its ledger after the first message."""
+    start_hook(c, web)
+    write(c.dir + '/gate', '')
+    c.daemons['meta-3'].kill()
+    announced('server_down', 3)
+    c.daemons['meta-2'].kill()
+    announced('server_down', 2)
+    os.unlink(c.dir + '/gate')
+    for name in 'meta-2', 'meta-3':
+        c.daemons[name].start()
+    wait_until('everything is resolved', lambda: all(history[-1] == 'resolved' for history in told().values() if history), 150)
+    print('ok: a notifier keeps working while its disk is frozen')
+
+
 @suite.case
 def hung_target(c, web):
     write(c.dir + '/notify.conf', '[hung]\nurl = http://%s/hang\ndelay = 1s\nseverity = info\n' % web)
@@ -204,10 +253,16 @@ def main():
         tls.load_cert_chain(cert, key)
         web, https, smtps = serve(Web), serve(Web, tls), serve(Mail, tls)
         os.environ.update(no_proxy='*', CURL_CA_BUNDLE=cert)  # Only the curl command reads the latter.
+        for i in 1, 2, 3:
+            c.daemons['meta-%d' % i].args[:0] = [
+                'env', 'LD_PRELOAD=%s/tests/integration/libslow-sync.so' % BUILD, 'SLOW_SYNC=%s/gate' % c.dir,
+                'ASAN_OPTIONS=verify_asan_link_order=0:' + os.environ.get('ASAN_OPTIONS', '')]
         c.start().wait_healthy()
         recipes(c, https, smtps)
         bad_targets(c, web, https)
         failovers(c, web)
+        held_lock(c, web)
+        frozen_disks(c, web)
         hung_target(c, web)
 
 
