@@ -11,10 +11,15 @@
 #define LINE_BYTES 900u /* Mail allows 998. */
 #define CLUSTER_NAME_SIZE 64u
 #define ENDING_BYTES 200u /* of the last two lines */
+#define DISCORD_SUPPRESS_EMBEDS 4 /* It would fetch a preview of each URL in the text. */
+
+/* How the recipient reads a text. File names and other users' text must not become mentions, links or formatting. */
+enum markup { MARKUP_NONE, MARKUP_SLACK, MARKUP_DISCORD };
 
 struct text {
+    enum markup markup;
     char bytes[MESSAGE_TEXT_MAX + 1];
-    size_t n, left_out;
+    size_t n, max, left_out;
 };
 
 /* Returns @text as one line of limited length. The caller frees it. */
@@ -39,13 +44,22 @@ static char *one_line(const char *text)
 /* Frees @lines. Returns false, and adds nothing, unless they end within @limit. */
 static bool append(struct text *t, char *lines, size_t limit)
 {
-    size_t n = strlen(lines);
-    bool fits = t->n + n <= limit;
+    size_t n = t->n;
+    bool fits = true;
 
-    if (fits) {
-        memcpy(t->bytes + t->n, lines, n + 1);
-        t->n += n;
+    ASSERT(limit <= MESSAGE_TEXT_MAX);
+    for (const char *c = lines; *c && fits; c++) {
+        const char escaped[] = {'\\', *c, '\0'};
+        const char *as = t->markup == MARKUP_SLACK && *c == '<'                      ? "&lt;"
+                         : t->markup == MARKUP_DISCORD && strchr("\\*_~|`<[@", *c) ? escaped
+                                                                                    : escaped + 1;
+
+        fits = n + strlen(as) <= limit;
+        if (fits)
+            n = (size_t)(stpcpy(t->bytes + n, as) - t->bytes);
     }
+    t->n = fits ? n : t->n;
+    t->bytes[t->n] = '\0';
     free(lines);
     return fits;
 }
@@ -58,28 +72,28 @@ static void add_problems(struct text *t, const json_t *problems, bool resolved)
         const char *label = resolved ? "resolved" : severity_words[status_word_value(severity_words, json_text(p, "severity", ""))];
 
         /* The suggested actions give way to further problems. */
-        if (t->left_out || !append(t, tc_asprintf("%s: %s\n", label, what), MESSAGE_TEXT_MAX - ENDING_BYTES))
+        if (t->left_out || !append(t, tc_asprintf("%s: %s\n", label, what), t->max - ENDING_BYTES))
             t->left_out++;
         else if (*cure)
-            (void)append(t, tc_asprintf("  -> %s\n", cure), MESSAGE_TEXT_MAX / 2);
+            (void)append(t, tc_asprintf("  -> %s\n", cure), t->max / 2);
         free(what);
         free(cure);
     }
 }
 
-static char *text_of(const struct message_origin *from, const struct plan *plan, const char *title)
+static char *text_of(const struct message_origin *from, const struct plan *plan, const char *title, enum markup markup)
 {
-    struct text t = {.left_out = 0};
+    struct text t = {.markup = markup, .max = markup == MARKUP_DISCORD ? MESSAGE_DISCORD_MAX : MESSAGE_TEXT_MAX};
     char *summary = one_line(from->summary);
 
-    (void)append(&t, tc_asprintf("%s\n%s.\n\n", title, summary), MESSAGE_TEXT_MAX);
+    (void)append(&t, tc_asprintf("%s\n%s.\n\n", title, summary), t.max);
     if (plan) {
         add_problems(&t, plan->appeared, false);
         add_problems(&t, plan->resolved, true);
         if (t.left_out + plan->omitted)
-            (void)append(&t, tc_asprintf("There are %zu more; see `tercet status`.\n", t.left_out + plan->omitted), MESSAGE_TEXT_MAX);
+            (void)append(&t, tc_asprintf("There are %zu more; see `tercet status`.\n", t.left_out + plan->omitted), t.max);
     }
-    (void)append(&t, tc_asprintf("%sSent by metadata server %u.\n", plan ? "\n" : "", from->server), MESSAGE_TEXT_MAX);
+    (void)append(&t, tc_asprintf("%sSent by metadata server %u.\n", plan ? "\n" : "", from->server), t.max);
     free(summary);
     return tc_strdup(t.bytes);
 }
@@ -102,18 +116,26 @@ static char *title_of(const struct message_origin *from, const struct plan *plan
 void message_compose(const struct message_origin *from, const struct plan *plan, struct message *out)
 {
     const char *worst = json_text(plan ? json_array_get(plan->appeared, 0) : NULL, "severity", "info");
+    char *slack, *discord;
     json_t *doc;
 
     out->severity = (enum severity)status_word_value(severity_words, worst);
     out->title = title_of(from, plan);
-    out->text = text_of(from, plan, out->title);
+    out->text = text_of(from, plan, out->title, MARKUP_NONE);
+    slack = text_of(from, plan, out->title, MARKUP_SLACK);
+    discord = text_of(from, plan, out->title, MARKUP_DISCORD);
     doc = json_pack("{s:o, s:I, s:o, s:b, s:s, s:s, s:o, s:s, s:o, s:o, s:I}", "cluster", json_name(from->cluster), "server",
                     (json_int_t)from->server, "time", json_time(from->time_ns), "test", !plan, "severity", worst, "title", out->title,
-                    "summary", json_name(from->summary), "text", out->text, "new", plan ? json_incref(plan->appeared) : json_array(),
+                    "summary", json_name(from->summary), "text", slack, "new", plan ? json_incref(plan->appeared) : json_array(),
                     "resolved", plan ? json_incref(plan->resolved) : json_array(), "omitted", (json_int_t)(plan ? plan->omitted : 0));
+    /* Gotify's numeric "priority" is left out, because Mattermost expects an object under that name. */
+    json_object_update_new(doc, json_pack("{s:s, s:s, s:{s:[]}, s:i}", "message", out->text, "content", discord, "allowed_mentions",
+                                          "parse", "flags", DISCORD_SUPPRESS_EMBEDS));
     out->json = json_dumps(doc, JSON_COMPACT);
     ASSERT(out->json);
     json_decref(doc);
+    free(slack);
+    free(discord);
 }
 
 void message_fini(struct message *m)

@@ -5,6 +5,7 @@
 #include "notify/watch.h"
 
 #define MESSAGE_TEXT_MAX 4000u /* ntfy turns a message above 4096 bytes into an attachment. */
+#define MESSAGE_DISCORD_MAX 2000u /* Discord rejects more characters than this. */
 
 struct message_origin {
     const char *cluster;

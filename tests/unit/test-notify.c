@@ -268,6 +268,30 @@ START_TEST(names_stay_text)
 }
 END_TEST
 
+START_TEST(chat_services_get_no_mentions_and_no_more_than_they_accept)
+{
+    const json_t *mentions;
+    const char *content;
+    json_t *doc;
+
+    add(PROBLEM_SCHEDULE_LATE, 0)->what = "<!channel> @everyone <@1> [a](http://b) \\`*";
+    for (uint32_t node = 1; node <= 200; node++)
+        add(PROBLEM_NODE_DOWN, node)->what = "________________________________________";
+    run(&a, 2 * DELAY_MS);
+    doc = json_loads(sent.last.json, 0, NULL);
+    ck_assert_str_eq(json_text(doc, "message", ""), sent.last.text);
+    ck_assert_ptr_nonnull(strstr(sent.last.text, "\nwarning: <!channel> @everyone <@1> [a](http://b) \\`*\n"));
+    ck_assert_ptr_nonnull(strstr(json_text(doc, "text", ""), "\nwarning: &lt;!channel> @everyone &lt;@1> [a]"));
+    content = json_text(doc, "content", "");
+    ck_assert_ptr_nonnull(strstr(content, "\nwarning: \\<!channel> \\@everyone \\<\\@1> \\[a](http://b) \\\\\\`\\*\n"));
+    ck_assert_uint_le(strlen(content), 2000);
+    ck_assert_ptr_nonnull(strstr(content, " more; see \\`tercet status\\`.\n\nSent by metadata server 1.\n"));
+    mentions = json_object_get(json_object_get(doc, "allowed_mentions"), "parse");
+    ck_assert(json_is_array(mentions) && json_array_size(mentions) == 0);
+    json_decref(doc);
+}
+END_TEST
+
 START_TEST(the_ledger_is_bounded_and_refuses_malformed_entries)
 {
     struct notify_entry *entries = tc_calloc(2 * LEDGER_MAX, sizeof *entries);
@@ -386,6 +410,7 @@ int main(void)
     tcase_add_test(all, a_problem_that_only_one_notifier_sees_stays_open);
     tcase_add_test(all, a_storm_is_batched_and_bounded);
     tcase_add_test(all, names_stay_text);
+    tcase_add_test(all, chat_services_get_no_mentions_and_no_more_than_they_accept);
     tcase_add_test(all, the_ledger_is_bounded_and_refuses_malformed_entries);
     tcase_add_test(all, reads_targets);
     tcase_add_test(all, reads_targets_as_people_write_them);
