@@ -6,9 +6,12 @@ Each server is set up with one command. They are rebooted while one of them has 
 restarting a daemon whose failure only an operator can fix.
 """
 import json
+import re
+import shlex
 import sys
 import suite
-from cluster import need_fuse, wait_until
+from cluster import need_fuse, read, wait_until
+from manual import SOURCE
 from systemd_machines import BootedLan
 
 suite.declare('heavy')
@@ -44,11 +47,19 @@ h.HTTPServer(("127.0.0.1", 8099), Hook).serve_forever()
 
 @suite.step
 def notifies(m1, m2, m3):
-    """Webhooks and commands work within the sandbox, and the storage nodes' timer saves what smartctl says."""
+    """Webhooks, proxies and commands work within the sandbox, and the storage nodes' timer saves what smartctl says."""
     m1.sh("systemd-run --unit=webhook /usr/bin/python3 -c '%s'" % WEBHOOK)
     m1.sh(r"printf '[a]\nurl = http://localhost:8099/\ndelay = 3s\n[b]\ncommand = /bin/cat\n' >/etc/tercet/notify.conf")
     wait_until('both targets', lambda: m1.sh('tercet notify test; :').count(': delivered') == 2, 60)
     assert m2.sh('tercet status | grep -c "has no notify.conf"; :') == '2\n'
+    # The proxy setting of tercet-notify(8). Nothing listens on port 9, so the message arrives only through the proxy.
+    drop_in = re.search(r'(?s)\.EX\n(\[Service].*?)\.EE', read(SOURCE + '/docs/man/tercet-notify.8'))[1]
+    drop_in = drop_in.replace('https_proxy', 'http_proxy').replace('proxy.example.com:3128', '127.0.0.1:8099')
+    m1.sh(r"printf '[proxied]\nurl = http://127.0.0.1:9/\ndelay = 3s\n' >/etc/tercet/notify.conf")
+    wait_until('the failure', lambda: 'the request failed' in m1.sh('tercet notify test 2>&1; :'), 60)
+    m1.sh('mkdir {0}; printf %s {1} >{0}/proxy.conf; systemctl daemon-reload; systemctl restart tercet-meta@1'.format(
+        '/etc/systemd/system/tercet-meta@.service.d', shlex.quote(drop_in)))
+    wait_until('the delivery through the proxy', lambda: 'proxied: delivered' in m1.sh('tercet notify test; :'), 60)
     m1.sh('rm /etc/tercet/notify.conf; systemctl stop webhook; systemctl is-active tercet-smart.timer')
     m1.sh(r"""printf '#!/bin/sh\necho "$5"\n' >/usr/sbin/smartctl; chmod +x /usr/sbin/smartctl; systemctl restart tercet-smart.service""")
     disks = m1.sh('for d in /sys/block/*; do test ! -e $d/device || echo /dev/${d##*/}; done')
