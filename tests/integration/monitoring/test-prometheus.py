@@ -57,6 +57,9 @@ def queries():
         panels = json.load(f)['panels']
     found = [t['expr'] for panel in panels for t in panel.get('targets', [])]
     assert len(found) > 30
+    for q in found:  # Otherwise a panel would add up several clusters.
+        assert len(re.findall(r'tercet_\w+', q)) == q.count('{job="$job",cluster="$cluster"'), q
+    found = [q.replace('$job', 'tercet').replace('$cluster', '') for q in found]
     return [re.sub(r'\$(node|mount)', '.*', q.replace('$__rate_interval', '15s')) for q in found]
 
 
