@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "namespace/trash_rule.h"
+
 #define PIECE (128u << 10) /* larger than the extents that stay cached after a flush */
 #define PIECES (BENCHMARK_BYTES / PIECE)
 #define AT_ONCE 8u /* writes per fsync, each in its own chunk so that none are merged */
@@ -103,7 +105,7 @@ static int measure_in(struct fiber *f, struct tc_client *c, uint64_t dir, struct
     char name[40];
     int r, unlinked;
 
-    snprintf(name, sizeof name, "measure-%016" PRIx64, env_random(f->env));
+    snprintf(name, sizeof name, TRASH_UNFINISHED_PREFIX "%016" PRIx64, env_random(f->env)); /* The trash retains no such name. */
     r = make(f, c, dir, name, S_IFREG | 0600, &ino);
     if (r < 0)
         return r;

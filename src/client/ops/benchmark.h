@@ -3,7 +3,7 @@
  * A short built-in benchmark, which gives throughput and latency figures for a cluster that has little load of its own. It writes 64 MiB of
  * random data in scattered pieces of 128 KiB, with an fsync after every eight, and reads them back one at a time, out of order, without
  * comparing them. Writing stops early after 3 s, and reading after 1.5 s. Its file is in the hidden directory /.tercet/upload, which is
- * created if necessary, and the file is deleted afterwards even if a step fails.
+ * created if necessary, and the file is deleted afterwards even if a step fails. It does not go to the trash.
  */
 #pragma once
 

@@ -155,6 +155,7 @@ def tradeoffs(g, c):
     times = [v['seconds'] for v in w['values']]
     assert times[:2] == sorted(times[:2]), w
     assert vote['samples'] > 0, vote
+    assert '.tercet' not in c.tercet('trash', 'list', c.mounts[0].path, '--json').stdout
 
 
 @suite.step
