@@ -374,7 +374,9 @@ static json_t *status_of(const struct mirror_cmd *c, const char *name)
     if (*mirror_error() || source.n == 0) {
         json_object_set_new(o, "error", json_name(mirror_error()));
     } else {
-        uint64_t made = source.snapshots[0].id.made, lag_s = MAX((uint64_t)time(NULL), made / NS_PER_S) - made / NS_PER_S;
+        uint64_t made = source.snapshots[0].id.made, now_s = (uint64_t)time(NULL);
+        /* A time in the future must not hide a stopped mirror. */
+        uint64_t lag_s = MAX(now_s, made / NS_PER_S) - MIN(now_s, made / NS_PER_S);
 
         state = mirror_is_late(lag_s, (uint32_t)m.interval_s) ? "late" : source.snapshots[0].added ? "new" : "ok";
         json_object_set_new(o, "lag_s", json_integer((json_int_t)lag_s));
@@ -412,15 +414,16 @@ static void print_status(const json_t *o)
 {
     uint64_t every_s = json_u64(o, "interval_s", 0);
     const json_t *as_of = json_object_get(o, "as_of");
-    char time[TIME_TEXT], text[DURATION_TEXT];
+    char made[TIME_TEXT], text[DURATION_TEXT];
 
     printf("%s: %s\n", json_text(o, "name", ""), json_text(o, "state", ""));
     printf("  Source:       %s\n", cli_quote(json_text(o, "source", "-")));
     printf("  Destination:  %s\n", cli_quote(json_text(o, "destination", "-")));
     printf("  Interval:     %s\n", every_s ? format_duration(every_s, NS_PER_S, text) : "manual");
     if (json_is_real(as_of))
-        printf("  Copy as of:   %s (%s ago)\n", format_time((uint64_t)json_real_value(as_of) * NS_PER_S, time),
-               mirror_lag_text(json_u64(o, "lag_s", 0), text));
+        printf("  Copy as of:   %s (%s %s)\n", format_time((uint64_t)json_real_value(as_of) * NS_PER_S, made),
+               mirror_lag_text(json_u64(o, "lag_s", 0), text),
+               (time_t)json_real_value(as_of) > time(NULL) ? "in the future, so a clock is or was wrong" : "ago");
     else if (as_of)
         printf("  Copy as of:   no complete copy yet\n");
     else

@@ -63,7 +63,9 @@ def main():
         wait_until('the trash', lambda: 'draft' in trash())
         mirrored = have_root("a mirror's snapshot")
         if mirrored:
-            c.tercet('snapshot', 'create', m, 'mirror.stopped.3600.copy')
+            os.mkdir(m + '/home')
+            c.tercet('mirror', 'add', 'home', m + '/home', c.dir + '/copy', '--every=1h', '--without=xattrs')
+            c.tercet('mirror', 'run', 'home')
         clocks.advance(-YEAR)
         wait_until('the warning', lambda: 'clock_ahead' in codes(c))
         for refused in ['confirm', '--yes'], ['reset']:
@@ -73,6 +75,12 @@ def main():
         c.tercet('clock', 'reset', '--yes')
         assert not codes(c) & {'clock_ahead', 'expiry_delayed'}
         assert ('mirror_late' in codes(c)) == mirrored
+        if mirrored:
+            said = c.tercet('mirror', 'status', check=False)
+            assert said.returncode == 1 and 'home: late' in said.stdout and 'in the future' in said.stdout, said.stdout
+            c.tercet('mirror', 'run', 'home')
+            assert 'mirror_late' not in codes(c) and 'home: ok' in c.tercet('mirror', 'status').stdout
+            c.tercet('mirror', 'remove', 'home')
         wait_until('the client follows', lambda: is_dated(m + '/file', clocks.now()))
         assert 'thesis' in trash() and retained in snapshots()
         write(m + '/draft', 'second')
