@@ -11,6 +11,10 @@ struct unsaved {
 
 /* Makes unsaved_report() include @ino, for which the caller has acknowledged data that it has not passed to @c. */
 void unsaved_add(struct tc_client *c, uint64_t ino);
+/* Whether freeing @c now would lose anything that it has received. */
+bool unsaved_exists(const struct tc_client *c);
+/* Whether the kernel may still be writing back the pages of shared mappings, which tc_client_shutdown() makes it do. */
+bool unsaved_is_arriving(const struct tc_client *c);
 /* Logs the files and operations that freeing @c would lose, up to 1000 of each, and returns the totals. */
 struct unsaved unsaved_report(struct tc_client *c);
 /* Counts the writes and operations that @c has already given up, each of which it logged at the time. */

@@ -6,6 +6,7 @@
  */
 #include <stdio.h>
 
+#include "client/unsaved.h"
 #include "common/auth/own_key.h"
 #include "common/config/config.h"
 #include "fuse/control.h"
@@ -29,6 +30,15 @@ static const char *config_path(const struct tc_mount *m)
     return "";
 }
 
+static const char *state_of(const struct tc_mount *m)
+{
+    if (!m->root && m->kept->generation <= 1 && m->client && !tc_client_root(m->client))
+        return TERCET_NEVER_CONNECTED;
+    if (m->client && tc_client_fence(m->client) != TC_FENCE_NONE)
+        return tc_client_fence(m->client) == TC_FENCE_CLOSED ? TERCET_FENCED : TERCET_FENCE_MOUNT;
+    return "";
+}
+
 void cluster_info_reply(fuse_req_t req, size_t size)
 {
     const struct tc_mount *m = mount_of(req);
@@ -42,10 +52,7 @@ void cluster_info_reply(fuse_req_t req, size_t size)
     for (unsigned i = 0; i < n; i++)
         fprintf(out, "%s%s", i ? "," : "", servers[i]);
     fprintf(out, "%s%c%s%c%s", n ? "" : m->kept->members, '\0', config_path(m), '\0', own_key_watched() ? own_key_path() : KEYFILE_NONE);
-    if (!m->root && m->kept->generation <= 1 && m->client && !tc_client_root(m->client))
-        fprintf(out, "%c%s", '\0', TERCET_NEVER_CONNECTED);
-    else if (m->client && tc_client_fence(m->client) != TC_FENCE_NONE)
-        fprintf(out, "%c%s", '\0', tc_client_fence(m->client) == TC_FENCE_CLOSED ? TERCET_FENCED : TERCET_FENCE_MOUNT);
+    fprintf(out, "%c%s%c%s", '\0', state_of(m), '\0', m->root && !m->early && !unsaved_exists(m->client) ? TERCET_CLEAN : "");
     (void)fclose(out);
     if (size == 0)
         fuse_reply_xattr(req, len);

@@ -9,20 +9,36 @@
 #pragma once
 
 #include <stdint.h>
+#include <string.h>
 #include <sys/ioctl.h>
 
 #include "client/block_versions.h"
 
 /*
  * A read-only attribute of every file, which listxattr(2) omits: the metadata servers (with commas), the path of the configuration (may be
- * empty), the path of the key file and the first of the states below that applies, separated by NULs. Unlike an ioctl it needs no open file
- * and no permission check, so the mount answers even while its servers are down.
+ * empty), the path of the key file, the first of the states below that applies, and TERCET_CLEAN if that applies, separated by NULs. Older
+ * daemons end the list earlier. Unlike an ioctl it needs no open file and no permission check, so the mount answers even while its servers
+ * are down.
  */
 #define TERCET_XATTR_CLUSTER "system.tercet.cluster"
 /* The mount has never had a session, so it holds no open files and no unwritten data. */
 #define TERCET_NEVER_CONNECTED "never-connected"
 #define TERCET_FENCED "fenced"           /* It is read-only after an eviction or a lost lock. */
 #define TERCET_FENCE_MOUNT "fence=mount" /* It has that option. */
+#define TERCET_CLEAN "clean"             /* The daemon has no unwritten data. */
+#define TERCET_CLUSTER_SIZE 16384u       /* enough for the value */
+
+enum tercet_field { TERCET_FIELD_SERVERS, TERCET_FIELD_CONFIG, TERCET_FIELD_KEY, TERCET_FIELD_STATE, TERCET_FIELD_CLEAN };
+
+/* Returns a field of the @len bytes of @value, which a NUL follows. One that is missing is empty. */
+static inline const char *tercet_cluster_field(const char *value, size_t len, enum tercet_field field)
+{
+    size_t at = 0;
+
+    for (unsigned i = 0; i < field && at < len; i++)
+        at += strlen(value + at) + 1;
+    return at < len ? value + at : "";
+}
 
 /*
  * The content of a memfd with this name, which the supervisor of a mount holds and commands open through /proc. Older kernels tell

@@ -40,6 +40,8 @@
 
 /* Flushing and giving back leases at the end; then the process goes. One that was unmounted stays while there is data to write. */
 #define SHUTDOWN_MS 30000
+#define LEAVE_CHECK_MS 2000 /* between checks of whether it is still worth waiting */
+#define LEAVE_SILENCE_NS (5 * NS_PER_S) /* It outlasts an election, because an unclosed session delays other clients until it expires. */
 /* So long a mount waits for servers before it is there without them. What is wrong with it (no such directory) is
  * mostly known by then, and said by mount(8). */
 #define PATIENCE_NS (2 * NS_PER_S)
@@ -72,6 +74,8 @@ struct daemon {
     bool mounted;
     bool told_to_leave; /* by a signal */
     bool leaving;
+    uint64_t leave_by;  /* when SHUTDOWN_MS have passed */
+    uint64_t heard_at;  /* when it began to leave, or has since found its session valid */
     uint64_t discarded; /* unsaved_discarded() when it began to leave */
     int exit_code;
 };
@@ -144,15 +148,31 @@ static void report_losses(struct daemon *d, int status)
                  tc_error_name(status));
 }
 
+/* Once the servers have been silent for a while, only unwritten data is a reason to wait for them. */
+static bool keeps_waiting(struct daemon *d)
+{
+    struct tc_client *c = d->mount.client;
+    const bool unwritten = unsaved_exists(c) || has_queued_writes(d);
+    const uint64_t now = env_now(d->mount.env);
+
+    if (tc_client_is_heard(c))
+        d->heard_at = now;
+    if (now < d->leave_by) /* Without a root, the client has not adopted a previous daemon's data yet. */
+        return unwritten || !d->mount.root || now < d->heard_at + LEAVE_SILENCE_NS || unsaved_is_arriving(c);
+    if (!unwritten || d->told_to_leave || d->opt.wait_ms != UINT64_MAX)
+        return false;
+    LOG_WARN("fuse", "unmounted, but buffered writes cannot be flushed yet; waiting for the servers", "bytes=%lu",
+             (unsigned long)tc_unsaved(c));
+    d->leave_by = now + SHUTDOWN_MS * NS_PER_MS;
+    return true;
+}
+
 static void left(void *arg, int status)
 {
     struct daemon *d = arg;
 
-    if (status == -TC_E_DEADLINE && !d->told_to_leave && d->opt.wait_ms == UINT64_MAX &&
-        (tc_unsaved(d->mount.client) || has_queued_writes(d))) {
-        LOG_WARN("fuse", "unmounted, but buffered writes cannot be flushed yet; waiting for the servers", "bytes=%lu",
-                 (unsigned long)tc_unsaved(d->mount.client));
-        tc_client_shutdown(d->mount.client, SHUTDOWN_MS, left, d);
+    if (status == -TC_E_DEADLINE && keeps_waiting(d)) {
+        tc_client_shutdown(d->mount.client, LEAVE_CHECK_MS, left, d);
         return;
     }
     report_losses(d, status);
@@ -169,7 +189,9 @@ static void leave(struct daemon *d)
         return;
     }
     d->discarded = unsaved_discarded(d->mount.client);
-    tc_client_shutdown(d->mount.client, SHUTDOWN_MS, left, d);
+    d->heard_at = env_now(d->mount.env);
+    d->leave_by = d->heard_at + SHUTDOWN_MS * NS_PER_MS;
+    tc_client_shutdown(d->mount.client, LEAVE_CHECK_MS, left, d);
 }
 
 static void on_unmounted(struct tc_mount *m)

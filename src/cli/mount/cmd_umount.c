@@ -14,6 +14,7 @@
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "cli/mount/mount_daemon.h"
@@ -23,6 +24,7 @@
 #include "fuse/control.h"
 
 #define UNMOUNT_NS (2 * NS_PER_S) /* for this step, whatever the one before took */
+#define CLEAN_NS (3 * NS_PER_S)   /* for the flush of a mount that has nothing to write, which still needs the servers */
 
 /* The result of write_out(), unless it is the errno of a write that failed. */
 enum {
@@ -58,6 +60,30 @@ static int write_out(void *dir)
     if (ioctl(fd, TERCET_IOC_SYNC) == 0)
         return FLUSH_DONE;
     return errno == ENOTTY || errno == ENOSYS ? FLUSH_NOT_ASKED : errno;
+}
+
+static int is_clean(void *dir)
+{
+    char value[TERCET_CLUSTER_SIZE] = "";
+    const ssize_t n = getxattr(dir, TERCET_XATTR_CLUSTER, value, sizeof value - 1);
+
+    return n > 0 && strcmp(tercet_cluster_field(value, (size_t)n, TERCET_FIELD_CLEAN), TERCET_CLEAN) == 0;
+}
+
+/* Returns the result of write_out(). A clean mount does not wait out an outage, as when all machines shut down together. */
+static int flush(char *dir, uint64_t end_ns)
+{
+    const uint64_t soon_ns = MIN(end_ns, monotonic_ns() + CLEAN_NS);
+
+    if (process_run(is_clean, dir, soon_ns) == true) {
+        const int written = process_run(write_out, dir, soon_ns);
+
+        if (written != FLUSH_LATE)
+            return written;
+        if (process_run(is_clean, dir, monotonic_ns() + UNMOUNT_NS) == true)
+            return FLUSH_DONE;
+    }
+    return process_run(write_out, dir, end_ns);
 }
 
 static int unmount(void *dir)
@@ -122,7 +148,7 @@ static int umount_dir(const struct cli *cli, struct mountinfo *m)
     int written = FLUSH_NOT_ASKED, r;
 
     if (!force || daemon.record < 0) /* With --force, the mount is asked briefly, and only if the daemon's outcome may stay unknown. */
-        written = process_run(write_out, m->dir, force ? monotonic_ns() + UNMOUNT_NS : u->end_ns);
+        written = flush(m->dir, force ? monotonic_ns() + UNMOUNT_NS : u->end_ns);
     r = process_run(unmount, m->dir, MAX(u->end_ns, monotonic_ns() + UNMOUNT_NS));
     if (r == 0)
         r = await_rest(u, m->dev, &daemon, written);

@@ -42,7 +42,7 @@ struct probe {
     char path[PATH_MAX];
     int err;
     char dev[32];
-    char value[sizeof(struct mount_cluster)];
+    char value[TERCET_CLUSTER_SIZE];
     ssize_t len;
 };
 
@@ -71,7 +71,7 @@ static void *read_cluster(void *arg)
 {
     struct probe *p = arg;
 
-    p->len = getxattr(p->path, TERCET_XATTR_CLUSTER, p->value, sizeof p->value - 4);
+    p->len = getxattr(p->path, TERCET_XATTR_CLUSTER, p->value, sizeof p->value - 1);
     return NULL;
 }
 
@@ -110,7 +110,9 @@ static void from_mount(const struct mountinfo *m, const char *path, struct mount
 
     set_source(ret, m->dir, m->source);
     if (p && p->len > 0) {
-        const char *config = p->value + strlen(p->value) + 1, *key = config + strlen(config) + 1, *state = key + strlen(key) + 1;
+        const char *config = tercet_cluster_field(p->value, (size_t)p->len, TERCET_FIELD_CONFIG);
+        const char *key = tercet_cluster_field(p->value, (size_t)p->len, TERCET_FIELD_KEY);
+        const char *state = tercet_cluster_field(p->value, (size_t)p->len, TERCET_FIELD_STATE);
         size_t n = 0;
 
         for (const char *s = p->value; *s && n < sizeof ret->servers - 1;) {

@@ -9,6 +9,7 @@
 #include "client/mapped_stores.h"
 #include "client/ops/ops.h"
 #include "client/prefetch/prefetch.h"
+#include "client/unsaved.h"
 #include "client/writeback/writeback.h"
 
 #include "common/base/log.h"
@@ -244,15 +245,6 @@ static void mappings_collect(struct tc_client *c)
     }
 }
 
-static bool mappings_pending(const struct tc_client *c)
-{
-    for (const struct inode *i = c->inodes; i; i = i->hh.next) {
-        if (i->outside.discarding)
-            return true;
-    }
-    return c->mapped > 0;
-}
-
 static void shutdown_tick(struct env_timer *t)
 {
     struct tc_client *c = container_of(t, struct tc_client, leave.timer);
@@ -279,7 +271,7 @@ static void shutdown_tick(struct env_timer *t)
             lease_end_unasked(c, i);
     }
     delegation_end_all(c);
-    if (c->x_list || c->loss.saved || c->commits.inflight || c->commits.queue || !writeback_idle(c) || mappings_pending(c))
+    if (c->x_list || c->loss.saved || c->commits.inflight || c->commits.queue || !writeback_idle(c) || unsaved_is_arriving(c))
         return;
     c->leave.closing = true;
     RPC(c, MSG_SESSION_CLOSE, RPC_MUTATION | RPC_URGENT, session_close_req, &req, empty_msg, close_done, c);

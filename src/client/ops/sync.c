@@ -271,8 +271,3 @@ struct tc_call *tc_sync(struct tc_client *c, tc_status_fn *fn, void *arg)
     call->fn.status = fn;
     return call_start(call);
 }
-
-uint64_t tc_unsaved(const struct tc_client *c)
-{
-    return c->dirty_bytes + c->flight_bytes + (c->mapped || c->loss.saved || !writeback_idle(c) ? 1 : 0);
-}

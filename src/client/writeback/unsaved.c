@@ -51,6 +51,31 @@ void unsaved_add(struct tc_client *c, uint64_t ino)
     inode_get(c, ino)->mapped++;
 }
 
+uint64_t tc_unsaved(const struct tc_client *c)
+{
+    return c->dirty_bytes + c->flight_bytes + (c->mapped || c->loss.saved || !writeback_idle(c) ? 1 : 0);
+}
+
+bool unsaved_exists(const struct tc_client *c)
+{
+    const struct inode *i = c->x_list;
+
+    if (tc_unsaved(c))
+        return true;
+    while (i && !inode_unsaved(i))
+        i = i->x_next;
+    return i != NULL;
+}
+
+bool unsaved_is_arriving(const struct tc_client *c)
+{
+    for (const struct inode *i = c->inodes; i; i = i->hh.next) {
+        if (i->outside.discarding)
+            return true;
+    }
+    return c->mapped > 0;
+}
+
 struct unsaved unsaved_report(struct tc_client *c)
 {
     struct unsaved total = {.operations = c->writeback ? report_operations(c->writeback) : 0};

@@ -92,6 +92,37 @@ def main():
         a.proc.wait(60)
         assert umount(a.path)[0] == 1
 
+        # All machines shut down together. Nothing is unwritten, so neither the command nor the daemon waits for the servers.
+        a.mount()
+        with open(a.path + '/four', 'wb', buffering=0) as f:
+            f.write(data)
+            os.fsync(f.fileno())
+            for d in c.daemons.values():
+                d.kill()
+        wait_until('the end of the leases', lambda: a.said('read leases expired'), 60)
+        status, said = umount(a.path, '--timeout=25')  # With unwritten data, the daemon would wait for at least 30 s.
+        assert (status, said) == (0, '') and a.proc.wait(60) == 0 and a.said('all written data is durable'), (status, said)
+        for d in c.daemons.values():
+            d.start()
+        assert read(b.path + '/four') == data
+
+        # What is unwritten outlasts the session, and is saved when the servers return.
+        a.mount()
+        with open(a.path + '/five', 'wb', buffering=0) as f:
+            f.write(b'first')
+            os.fsync(f.fileno())
+            for d in stores:
+                d.kill()
+            f.write(b' second')
+        for d in c.daemons.values():
+            d.kill()
+        status, said = umount(a.path, '--timeout=1')
+        assert status == 1 and 'still flushing' in said, (status, said)
+        wait_until('the daemon says that it waits', lambda: a.said('waiting for the servers'), 120)
+        for d in c.daemons.values():
+            d.start()
+        assert a.proc.wait(120) == 0 and read(b.path + '/five') == b'first second'
+
         # Mount.umount(), which most tests use, does not depend on the mount namespaces that other programs have created.
         with subprocess.Popen(['unshare', '-m', 'sh', '-c', 'echo; exec cat'], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
             holder.stdout.readline()
