@@ -239,14 +239,17 @@ static bool same_path(const char *a, const char *b)
 static int examine_mount(struct mount *m, const struct mountinfo *now)
 {
     const char *const detach[] = {"umount", "-iclf", m->dir, NULL}, *below = strstr(now->source, ":/");
-    int err = mount_cluster_ping(m->dir);
     struct mount_cluster old = {0};
-    bool dead = err == ENOTCONN || err == ECONNABORTED;
+    int err = ETIMEDOUT;
+    bool dead = false;
 
-    if (!dead)
-        (void)mount_cluster_of_path(m->dir, &old);
-    for (int i = 0; i < PING_RETRIES && err == ETIMEDOUT && !old.never_connected; i++)
+    /* The state is read after each ping, because a mount learns of its eviction only when it reaches the servers. */
+    for (int i = 0; i <= PING_RETRIES && err == ETIMEDOUT && !old.never_connected; i++) {
         err = mount_cluster_ping(m->dir);
+        dead = err == ENOTCONN || err == ECONNABORTED;
+        if (!dead && (mount_cluster_of_path(m->dir, &old) != 0 || old.silent) && !err)
+            err = ETIMEDOUT;
+    }
     if (dead || old.never_connected) {
         cli_note(m->s.cli, "replacing the mount on %s, %s", cli_quote(m->dir),
                  dead ? "whose daemon has died" : "which has never connected; programs that were waiting for it get an error");

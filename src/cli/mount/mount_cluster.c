@@ -58,12 +58,17 @@ static void *find_device(void *arg)
     return NULL;
 }
 
-static void *read_attributes(void *arg)
+/* A mount that is cut off still gives the last known attributes of its root, but it cannot look up a name. */
+static void *use_session(void *arg)
 {
     struct probe *p = arg;
+    char *name = tc_asprintf("%s/.tercet-ping", p->path);
     struct statx st;
 
     p->err = statx(AT_FDCWD, p->path, AT_STATX_FORCE_SYNC | AT_NO_AUTOMOUNT, STATX_BASIC_STATS, &st) < 0 ? errno : 0;
+    if (!p->err && statx(AT_FDCWD, name, AT_STATX_FORCE_SYNC | AT_SYMLINK_NOFOLLOW, STATX_TYPE, &st) < 0)
+        p->err = errno == ENOENT || errno == EACCES ? 0 : errno;
+    free(name);
     return NULL;
 }
 
@@ -109,6 +114,7 @@ static void from_mount(const struct mountinfo *m, const char *path, struct mount
     struct probe *p = probe(read_cluster, path);
 
     set_source(ret, m->dir, m->source);
+    ret->silent = !p;
     if (p && p->len > 0) {
         const char *config = tercet_cluster_field(p->value, (size_t)p->len, TERCET_FIELD_CONFIG);
         const char *key = tercet_cluster_field(p->value, (size_t)p->len, TERCET_FIELD_KEY);
@@ -202,7 +208,7 @@ int mount_cluster_of_path(const char *path, struct mount_cluster *ret)
 
 int mount_cluster_ping(const char *dir)
 {
-    struct probe *p = probe(read_attributes, dir);
+    struct probe *p = probe(use_session, dir);
     int err = p ? p->err : ETIMEDOUT;
 
     free(p);

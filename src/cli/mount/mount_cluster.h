@@ -15,6 +15,7 @@ struct mount_cluster {
     char servers[2048];    /* HOST[:PORT],...; empty if an older mount does not tell */
     char config[PATH_MAX]; /* the configuration that it was mounted with; may be empty */
     char key[PATH_MAX];    /* its key file, or "none"; empty if unknown */
+    bool silent;           /* Its daemon did not answer, so the rest is unknown. */
     bool never_connected;  /* it has been waiting for its servers ever since it was mounted */
     bool fenced;           /* It is read-only after an eviction or a lost lock. */
     bool fence_mount;      /* It has the option fence=mount, and is not fenced yet. */
@@ -22,7 +23,7 @@ struct mount_cluster {
 
 /* The mount that @path is on, or else the entry of /etc/fstab that would mount it. Returns 0, ENODEV if there is none, or an errno. */
 int mount_cluster_of_path(const char *path, struct mount_cluster *ret);
-/* Asks the mount on @dir for the attributes of its root. Returns 0, an errno, or ETIMEDOUT after a few seconds. */
+/* Tests whether the mount on @dir has a working session. Returns 0, an errno, or ETIMEDOUT after a few seconds. */
 int mount_cluster_ping(const char *dir);
 /* Whether the lists @a and @b, both HOST[:PORT],..., have a server in common. */
 bool mount_servers_overlap(const char *a, const char *b);

@@ -134,6 +134,15 @@ def repair(d):
     assert 'not connected' in c1.sh('cd {0}; umount -if {0} 2>/dev/null; ls {0}/files 2>&1'.format(MOUNT), 2)
     c1.sh('tercet mount m1 {0} 2>/dev/null; test -d {0}/files'.format(MOUNT))
 
+    # The daemon hangs during an eviction, and is restarted only while the command is waiting for it.
+    daemon = c1.sh('pgrep -n -x tercet-fuse').strip()
+    c1.sh('kill -STOP ' + daemon)
+    m1.sh('tercet client evict %d' % max(session['id'] for session in json.loads(m1.sh('tercet client list --json'))['clients']))
+    with c1.start('sleep 5; kill -KILL ' + daemon):
+        said = c1.sh('tercet mount m1 ' + MOUNT, 1)
+    assert 'because it was evicted' in said or 'does not work' in said, said
+    c1.sh('tercet umount {0}; tercet mount m1 {0} 2>/dev/null; touch {0}/writable'.format(MOUNT))
+
     # A line that cannot be mounted is not left behind, and systemd hears of both changes.
     fstab = c1.sh('cat /etc/fstab')
     c1.sh('printf "#!/bin/sh\\necho \\$@ >>/run/systemctl.calls\\n" >/run/spy; chmod +x /run/spy\n'
