@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The answers of the identity service are fixed. In particular, Probe does not look at the mount: a failed probe makes Kubernetes restart
- * the driver, which would not end an outage, and volumes have to be unpublished even during one.
+ * The identity service. Probe neither fails nor waits for the mount: a failed probe makes Kubernetes restart the driver, which would not
+ * end an outage, and volumes have to be unpublished even during one. It says "not ready" only for a fenced mount, which never recovers.
  */
 #include "csi/identity.h"
 
@@ -10,6 +10,7 @@
 
 #include "common/base/build.h"
 #include "csi/ids.h"
+#include "csi/root.h"
 
 #define DRIVER_NAME_MAX 63
 
@@ -54,7 +55,7 @@ static int probe(struct call *call, const void *request TC_UNUSED)
     Csi__V1__ProbeResponse response = CSI__V1__PROBE_RESPONSE__INIT;
     Csi__V1__BoolValue ready = CSI__V1__BOOL_VALUE__INIT;
 
-    ready.value = true;
+    ready.value = !root_was_fenced();
     response.ready = &ready;
     return call_reply(call, &response.base);
 }

@@ -11,6 +11,7 @@
 #include "csi/controller/controller.h"
 #include "csi/identity.h"
 #include "csi/node.h"
+#include "csi/root.h"
 #include "csi/server.h"
 #include "csi/static.h"
 
@@ -86,8 +87,10 @@ static int run(const struct cli *cli)
 {
     const struct service *services[4] = {&identity_service}, *registration[] = {&registration_service, NULL};
     size_t n = 1;
-    int status;
+    int status = root_init();
 
+    if (status < 0)
+        return cli_failed(cli, "cannot allocate shared memory: %s", strerror(-status));
     if (driver.node)
         services[n++] = &node_service;
     if (driver.controller)
@@ -105,7 +108,7 @@ static int run(const struct cli *cli)
 
 int main(int argc, char **argv)
 {
-    const char *endpoint = getenv("CSI_ENDPOINT"), *static_rules = NULL;
+    const char *endpoint = getenv("CSI_ENDPOINT"), *static_rules = NULL, *checked = NULL;
     const struct cli_option options[] = {
         {.name = "endpoint", .value = "SOCKET", .text = "listen on this Unix socket", .by_default = "$CSI_ENDPOINT", .string = &endpoint},
         {.name = "root", .value = "DIR", .text = "keep the volumes in this directory of a Tercet mount", .string = &driver.root},
@@ -121,6 +124,8 @@ int main(int argc, char **argv)
         {.name = "mount-timeout", .value = "DURATION", .text = "how long a node waits for its mount", .by_default = "30s",
          .number = &driver.timeout_s, .unit_ns = NS_PER_S},
         {.name = "name", .value = "DRIVER", .text = "the name of the driver", .by_default = DEFAULT_NAME, .string = &driver.name},
+        {.name = "check-fenced", .value = "DIR", .text = "only fail if the mount on DIR was evicted, for a readiness probe",
+         .string = &checked},
         {0},
     };
     struct cli cli = {
@@ -138,6 +143,10 @@ int main(int argc, char **argv)
     driver.timeout_s = TIMEOUT_S;
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
+    if (checked && (cli.n_args > 0 || driver.root || driver.controller || driver.node))
+        return cli_usage_error(&cli, "--check-fenced starts no service, and takes no arguments");
+    if (checked)
+        return root_is_fenced(checked) ? cli_failed(&cli, ROOT_FENCED "; see Remounting in tercet-csi(8)") : CLI_OK;
     status = check_options(&cli, endpoint);
     status = status != CLI_OK ? status : set_static_rules(&cli, static_rules);
     return status != CLI_OK ? status : run(&cli);

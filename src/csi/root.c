@@ -5,10 +5,34 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "common/env/mountinfo.h"
 #include "fuse/control.h"
+
+static _Atomic bool *was_fenced; /* shared with the children */
+
+int root_init(void)
+{
+    was_fenced = mmap(NULL, sizeof *was_fenced, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    return was_fenced == MAP_FAILED ? -errno : 0;
+}
+
+bool root_was_fenced(void)
+{
+    return was_fenced && *was_fenced;
+}
+
+bool root_is_fenced(const char *path)
+{
+    char value[TERCET_CLUSTER_SIZE];
+    const ssize_t n = getxattr(path, TERCET_XATTR_CLUSTER, value, sizeof value - 1);
+
+    value[MAX(n, 0)] = '\0';
+    return strcmp(tercet_cluster_field(value, (size_t)MAX(n, 0), TERCET_FIELD_STATE), TERCET_FENCED) == 0;
+}
 
 static int root_failed(struct call *call, const char *path, int error)
 {
@@ -38,6 +62,8 @@ int root_open_at(struct call *call, const char *path)
         (void)close(fd);
         return -1;
     }
+    if (was_fenced && path == driver.root)
+        *was_fenced = root_is_fenced(path);
     return fd;
 }
 

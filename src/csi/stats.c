@@ -11,6 +11,7 @@
 #include "csi/message.h"
 #include "csi/ownership.h"
 #include "csi/node.h"
+#include "csi/root.h"
 #include "csi/volume.h"
 #include "fuse/control.h"
 
@@ -93,6 +94,9 @@ static int stats_job(struct job *j)
         return call_fail(j->call, GRPC_NOT_FOUND, "the published directory has been deleted or replaced");
     if (!(figures.f_flag & ST_RDONLY) && ownership_check(j->call, &v) < 0)
         return -1;
+    /* The leader has just been asked about the owner, so the mount knows of any eviction. */
+    if (!(figures.f_flag & ST_RDONLY) && root_is_fenced(j->target.path))
+        return call_fail(j->call, GRPC_FAILED_PRECONDITION, ROOT_FENCED "; drain node %s, and mount Tercet again there", driver.node);
     if (!narrow_to_directory(v.data, &figures) && id_is_static(v.id)) /* Other volumes normally have a quota. */
         return stats_reply(j->call, false, NULL, "the volume is available, but its usage is unknown; see tercet usage");
     return stats_reply(j->call, false, &figures, "the volume is available");

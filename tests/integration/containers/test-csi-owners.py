@@ -8,15 +8,18 @@ from csi import Driver, capability, fails
 import contextlib
 import errno
 import fcntl
+import json
 import mmap
 import os
+import re
 import signal
 import subprocess
 import sys
 
 import grpc
 import released
-from cluster import Cluster, fails_with, isolate_mounts, may_fail_with, need_fuse, read, read_tree, sh, wait_until, write
+from cluster import BUILD, Cluster, fails_with, isolate_mounts, may_fail_with, need_fuse, read, read_tree, sh, wait_until, write
+from manual import SOURCE
 from mount_message import CLAIM, INVAL, PERM, RELEASE, SHARE, change_owner
 
 suite.declare(runs={'': '', 'fourth': 'heavy'})
@@ -211,6 +214,30 @@ def machine_freezes(c, a, b):
         os.close(synced_file(f'{back}/{name}'))
 
 
+def readiness(template, mount):
+    """Runs the part of a pod's readiness probe that examines the mount."""
+    command = re.search(r'timeout 3 tercet-csi .*\)\)', read(f'{SOURCE}/packaging/helm/tercet-csi/templates/{template}.yaml'))[0]
+    env = {'PATH': f'{BUILD}/tools:{os.environ["PATH"]}', 'MOUNT_POINT': mount.path}
+    return subprocess.run(['bash', '-c', command.replace('=/mnt', '=$MOUNT_POINT')], env=env, capture_output=True, text=True)
+
+
+@suite.case
+def evicted_owner(c, a, b):
+    a.create('evicted')
+    a.publish('evicted')
+    assert not a.condition('evicted').abnormal and a.driver.Probe().ready.value
+    assert readiness('mount', a.mount).returncode == 0 == readiness('controller', a.mount).returncode
+    sessions = json.loads(c.tercet('client', 'list', '--json').stdout)['clients']
+    c.tercet('client', 'evict', str(max(s['id'] for s in sessions if s['mount'] == a.mount.path)), timeout=120)
+    assert a.condition('evicted').abnormal
+    wait_until('the cause', lambda: 'was evicted' in a.condition('evicted').message, 60)
+    wait_until('the probe', lambda: not a.driver.Probe().ready.value, 90)
+    for template in 'mount', 'controller':
+        assert (p := readiness(template, a.mount)).returncode == 1 and 'was evicted' in p.stderr, p
+    assert b.driver.Probe().ready.value and readiness('mount', b.mount).returncode == 0
+    a.unpublish('evicted')
+
+
 def upgrade(c, a, b, build, programs):
     """Volumes work with older programs. One that is already published gets its owner when the kubelet repeats the call."""
     a.create('v')
@@ -263,6 +290,7 @@ def main():
                 controller_on_a_former_owner(c, a, b)
                 driver_dies_before_the_release(a, b)
                 machine_freezes(c, a, b)
+                evicted_owner(c, a, b)
         finally:
             sh(f'umount -i -l {c.dir}/pods')
 

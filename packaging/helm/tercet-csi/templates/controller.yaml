@@ -35,7 +35,7 @@ spec:
             - {name: ROOT, value: {{ include "tercet.text" .Values.root }}}
             - {name: DRIVER_NAME, value: {{ quote .Values.driverName }}}
           readinessProbe:
-            exec: {command: [bash, -c, '[ -S /csi/csi.sock ]']}
+            exec: {command: [bash, -c, '[ -S /csi/csi.sock ] && { timeout 3 tercet-csi --check-fenced=/mnt || (($? != 1)); }']}
             periodSeconds: 5
             timeoutSeconds: 5
           resources: {{ .Values.controller.resources | default dict | toJson }}

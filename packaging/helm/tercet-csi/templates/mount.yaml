@@ -37,6 +37,7 @@ spec:
                 - |
                   [[ -e /tmp/ready && $(</proc/self/mountinfo) == *" $MOUNT_POINT "* ]] || { echo "not mounted"; exit 1; }
                   ((EPOCHSECONDS - $(stat -c %Y /tmp/ready) >= 20)) || { echo "mounted for less than 20 s"; exit 1; }
+                  timeout 3 tercet-csi --check-fenced="$MOUNT_POINT" || (($? != 1)) # An older image lacks the option.
             periodSeconds: 5
             timeoutSeconds: 5
           resources: {{ .Values.mount.resources | default dict | toJson }}
