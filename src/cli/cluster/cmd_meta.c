@@ -34,7 +34,7 @@ static int say(const struct context *c, uint32_t member, int err, const char *re
                                   !refused, "refused", refused, "code", refused ? failure_name(refusal_failure(err)) : NULL, "message",
                                   refused));
     else if (refused)
-        (void)cli_failed(c->cli, "refused: %s", refused);
+        (void)cli_fail(c->cli, refusal_failure(err), "refused: %s", refused);
     else if (c->command->op == META_UPGRADE)
         printf("The upgrade is finalized. Metadata servers of earlier versions can no longer join this cluster.\n");
     else

@@ -457,7 +457,7 @@ static int watch(struct top *t)
         if (!update(t) || (updates == 0 && t->facts->report.leader->present && !update(t)))
             return CLI_OK;
         if (!t->screen && view_obstacle(t))
-            return cli_failed(t->c->cli, "%s", view_obstacle(t));
+            return cli_fail(t->c->cli, t->facts->report.leader->stats.activity.present ? FAIL_KEY : FAIL_TOO_OLD, "%s", view_obstacle(t));
         if (!is_premature(t, updates)) {
             if (t->c->json)
                 print_sample(t);

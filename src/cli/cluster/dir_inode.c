@@ -22,7 +22,7 @@ int tool_dir_inode(const struct cli *cli, const char *dir, uint64_t *ret)
     if (stat(dir, &st) < 0)
         return cli_fail_on(cli, dir, errno);
     if (!S_ISDIR(st.st_mode))
-        return cli_failed(cli, "%s is not a directory", cli_quote(dir));
+        return cli_fail(cli, FAIL_INPUT, "%s is not a directory", cli_quote(dir));
     *ret = st.st_ino;
     return tool_on_mount(dir) ? 0 : mount_not_tercet(cli, dir);
 }

@@ -144,7 +144,7 @@ int tool_path_open(const struct context *d, const char *path, bool or_dir, struc
     else if (!ret->on_mount)
         (void)mount_not_tercet(cli, path);
     else if (!ret->is_regular && !(or_dir && ret->is_dir))
-        (void)cli_failed(cli, "%s is not a regular file%s", cli_quote(path), or_dir ? " or a directory" : "");
+        (void)cli_fail(cli, FAIL_INPUT, "%s is not a regular file%s", cli_quote(path), or_dir ? " or a directory" : "");
     else if (!mount_of_other_cluster(cli, path, ret->cluster, storage_query_leader(&d->query)->cluster))
         return 0;
     return CLI_FAILED;

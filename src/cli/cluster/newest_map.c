@@ -152,9 +152,9 @@ int stores_map_for_restore(const struct cli *cli, struct fiber *f, const struct 
     status = explain(cli, &plan);
     *ret = restore_map_encode(s.newest, &plan);
     if (status == 0 && (*ret)->len > MAP_BYTES_MAX)
-        status = cli_failed(cli, "the storage nodes' cluster map is too large to "
-                            "import" UNCHANGED "If no data has moved since this metadata was "
-                            "saved, use --placement=own");
+        status = cli_fail(cli, FAIL_LIMIT, "the storage nodes' cluster map is too large to "
+                          "import" UNCHANGED "If no data has moved since this metadata was "
+                          "saved, use --placement=own");
     free(s.all);
     map_free(s.newest);
     return status;

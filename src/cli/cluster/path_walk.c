@@ -262,7 +262,7 @@ int path_walk_run(struct path_walk *w, const char *path)
     else if (fd >= 0)
         walk_tree(w, fd, path);
     else
-        fail_on(w, path, FAIL_OTHER, strerror(top.timed_out ? ETIMEDOUT : errno));
+        fail_on(w, path, failure_of(top.timed_out ? ETIMEDOUT : errno), strerror(top.timed_out ? ETIMEDOUT : errno));
     close_fd(&fd);
     w->history.snapdir = *snapdir ? snapdir : ".snapshots";
     if (!w->no_history && !ino_is_view(top.data.ino))

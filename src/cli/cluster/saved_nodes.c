@@ -129,7 +129,7 @@ static int download(const struct saved_metadata *s, const struct saved_backup *b
         if (!written)
             return cli_fail(s->cli, failure_of(errno), "cannot save a copy of the backup in %s: %s", cli_quote(dir), strerror(errno));
     }
-    return fseek(f, 0, SEEK_SET) == 0 ? 0 : cli_failed(s->cli, "cannot read the copy of the backup: %s", strerror(errno));
+    return fseek(f, 0, SEEK_SET) == 0 ? 0 : cli_fail(s->cli, failure_of(errno), "cannot read the copy of the backup: %s", strerror(errno));
 }
 
 int saved_fetch_backup(const struct saved_metadata *s, const char *dir, struct dump_input *ret, const struct saved_backup **ret_backup)

@@ -156,7 +156,7 @@ int saved_continue(const struct saved_metadata *s, const char *dir, struct dump_
     }
     dump_input_fini(in);
     why = dump_input_open(f, in);
-    return why ? cli_failed(s->cli, "cannot read the assembled metadata in %s: %s", cli_quote(dir), why) : 0;
+    return why ? cli_fail(s->cli, FAIL_CORRUPT, "cannot read the assembled metadata in %s: %s", cli_quote(dir), why) : 0;
 }
 
 void saved_note_gap(const struct saved_metadata *s, const struct backup_info *reached)

@@ -7,7 +7,7 @@ int context_new_loop(struct context *c)
     tool_loop_close(c->f);
     c->f = tool_loop_open();
     c->env = c->f ? c->f->env : NULL;
-    return c->f ? 0 : cli_failed(c->cli, "cannot initialize the event loop");
+    return c->f ? 0 : cli_fail(c->cli, FAIL_SYSTEM, "cannot initialize the event loop");
 }
 
 int context_connect(struct context *c, enum needs needs)

@@ -114,7 +114,7 @@ static int tree_fill(struct clone *c)
         int r;
 
         if (interrupted)
-            return cli_failed(c->cli, "interrupted; nothing was created");
+            return cli_fail(c->cli, FAIL_INTERRUPTED, "interrupted; nothing was created");
         r = mount_request_from(c->dir, c->source, MSG_CLONE_TREE, &req, &res);
         if (r)
             return tree_failed(c, r);

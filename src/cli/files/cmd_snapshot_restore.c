@@ -73,7 +73,7 @@ static int save_present(struct restore *c)
 
     if (!name) {
         (void)snapshot_failed(c->cli, c->r.path, stamp, errno);
-        return cli_failed(c->cli, "nothing was changed, because the present state could not be saved in a snapshot");
+        return cli_fail(c->cli, FAIL_REFUSED, "nothing was changed, because the present state could not be saved in a snapshot");
     }
     command = tc_asprintf("tercet snapshot restore %s%s %s", *c->r.path == '-' ? "./" : "", cli_quote(c->r.path), name);
     if (c->json) {
@@ -89,7 +89,9 @@ static int save_present(struct restore *c)
     }
     free(command);
     free(name);
-    return fflush(stdout) == 0 ? 0 : cli_failed(c->cli, "cannot write the output, so nothing was changed: %s", strerror(errno));
+    if (fflush(stdout) == 0)
+        return 0;
+    return cli_fail(c->cli, failure_of(errno), "cannot write the output, so nothing was changed: %s", strerror(errno));
 }
 
 /* For a dry run. The snapshot policy may refuse too, but reading it takes a key. */
@@ -166,7 +168,8 @@ static void print_text(const struct restore *c)
 
     (void)fflush(stdout);
     for (size_t i = 0; i < r->n_problems; i++)
-        (void)cli_failed(c->cli, "%s: %s", cli_quote(r->problems[i].path), r->problems[i].reason);
+        (void)cli_fail(c->cli, r->refused ? FAIL_REFUSED : FAIL_INCOMPLETE, "%s: %s", cli_quote(r->problems[i].path),
+                       r->problems[i].reason);
     if (r->refused) {
         printf("%s %s rolled back to snapshot %s\n", cli_quote(r->path), r->dry_run ? "would not be" : "was not", cli_quote(c->name));
         return;

@@ -29,9 +29,9 @@ static int find_dir(struct mount_history *m, const char *path)
     struct stat st;
 
     if (at >= sizeof m->dir)
-        return cli_failed(cli, "the path is too long");
+        return cli_fail(cli, FAIL_INPUT, "the path is too long");
     if (lstat(path, &st) == 0 && S_ISDIR(st.st_mode))
-        return cli_failed(cli, "%s is a directory; use tercet snapshot list for directories", cli_quote(path));
+        return cli_fail(cli, FAIL_INPUT, "%s is a directory; use tercet snapshot list for directories", cli_quote(path));
     while (at > 0 && path[at - 1] == '/')
         at--;
     end = at;

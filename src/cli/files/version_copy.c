@@ -290,7 +290,7 @@ int version_copy(const struct cli *cli, const char *from, int dir, const char *n
     if (fd < 0 || fstat(fd, &st) < 0)
         r = cli_fail_on(cli, from, errno);
     else if (!S_ISREG(st.st_mode) && !S_ISLNK(st.st_mode))
-        r = cli_failed(cli, "%s is not a regular file or a symbolic link", cli_quote(from));
+        r = cli_fail(cli, FAIL_INPUT, "%s is not a regular file or a symbolic link", cli_quote(from));
     else
         r = version_copy_fd(fd, &st, dir, name, limits, step);
     if (r < 0)

@@ -97,7 +97,8 @@ int file_replace(int dir, const char *name, const void *data, size_t n)
 int json_save(int dir, const char *name, json_t *doc)
 {
     char *text = doc ? json_dumps(doc, JSON_INDENT(2)) : NULL, *line = text ? tc_asprintf("%s\n", text) : NULL;
-    int r = line ? file_replace(dir, name, line, strlen(line)) : mirror_fail("cannot write %s: a value is not valid UTF-8", name);
+    int r = line ? file_replace(dir, name, line, strlen(line))
+                 : mirror_fail_as(FAIL_INPUT, "cannot write %s: a value is not valid UTF-8", name);
 
     json_decref(doc);
     free(text);

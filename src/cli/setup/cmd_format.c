@@ -294,7 +294,7 @@ static int run(struct context *c)
         return cli_fail(c->cli, FAIL_CONFIG, "the configuration lists %" PRIu32 " metadata servers; use 1, 3 or 5, because an even number "
                         "adds no fault tolerance", config->n_metas);
     if (sodium_init() < 0)
-        return cli_failed(c->cli, "cannot initialize the random number generator");
+        return cli_fail(c->cli, FAIL_SYSTEM, "cannot initialize the random number generator");
     if ((if_needed || wait_s) && format_await(c, &status))
         return status;
     return format_cluster(c, plaintext);

@@ -59,7 +59,7 @@ static int goes_on(struct init *i, const struct config *c)
 static int make_key(const struct init *i)
 {
     if (own_key()->n == 0 && !i->plaintext && setup_tercet(&i->s, (const char *[]){"key", "new", NULL}, true) != 0)
-        return cli_failed(i->s.cli, "cannot create the cluster key; nothing else was changed");
+        return cli_fail(i->s.cli, FAIL_SYSTEM, "cannot create the cluster key; nothing else was changed");
     os_env_look_key(i->s.env);
     return 0;
 }
@@ -205,9 +205,8 @@ static int format(const struct init *i)
     if (!doc.present)
         status = cli_fail(i->s.cli, FAIL_UNREACHABLE, "the metadata server at %s does not respond; check its log, then run this command "
                           "again", i->meta);
-    else if (!doc.formatted || doc.has.genesis)
-        status = setup_tercet(&i->s, words, true) == 0 ? 0 : cli_failed(i->s.cli, "cannot format the cluster; fix the error above, then "
-                                                                        "run this command again");
+    else if ((!doc.formatted || doc.has.genesis) && setup_tercet(&i->s, words, true) != 0)
+        status = cli_fail(i->s.cli, FAIL_INCOMPLETE, "cannot format the cluster; fix the error above, then run this command again");
     status_fini(&doc);
     return status;
 }

@@ -140,7 +140,7 @@ static int verb(const struct leave *l, const char *group, const char *word, uint
     /* Their advice on next steps is hidden, because this command takes those steps. */
     if (setup_tercet(&l->s, words, l->s.json || strcmp(word, "drain") != 0) == 0)
         return 0;
-    return cli_failed(l->s.cli, "`tercet %s %s` failed; fix the error above, then run this command again", group, word);
+    return cli_fail(l->s.cli, FAIL_INCOMPLETE, "`tercet %s %s` failed; fix the error above, then run this command again", group, word);
 }
 
 static int leave_nodes(struct leave *l, bool last)

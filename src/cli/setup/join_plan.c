@@ -25,7 +25,7 @@ int join_fetch_status(struct join *j)
     status_fini(&j->doc);
     while (env_now(j->s.env) - began < (j->contacted ? FAILOVER_NS : LEADER_NS) && !j->doc.present) {
         if (j->interrupted)
-            return cli_fail(j->s.cli, FAIL_INCOMPLETE, "interrupted");
+            return cli_fail(j->s.cli, FAIL_INTERRUPTED, "interrupted");
         if (leader_find(j->s.f, &j->m, SETUP_FIRST_CONTACT, &t)) {
             meta_status_copy(&j->doc, tool_leader(&t));
             snprintf(j->leader, sizeof j->leader, "%s", j->m.endpoints[t.leader]);

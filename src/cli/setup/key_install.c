@@ -146,11 +146,11 @@ static int read_input(struct install *i)
     else if (input_read(stdin, i->input, sizeof i->input, &why) == 0)
         why = nullptr;
     if (why)
-        return cli_fail(i->cli, FAIL_KEY, "cannot read a key from standard input: %s" UNCHANGED, why);
+        return cli_fail(i->cli, FAIL_INPUT, "cannot read a key from standard input: %s" UNCHANGED, why);
     if (is_blank(i->input, strlen(i->input)))
-        return cli_fail(i->cli, FAIL_KEY, "standard input is empty, so there is no key to install" UNCHANGED);
+        return cli_fail(i->cli, FAIL_INPUT, "standard input is empty, so there is no key to install" UNCHANGED);
     if (keyfile_parse(i->input, "standard input", &i->key, err, sizeof err) < 0)
-        return cli_fail(i->cli, FAIL_KEY, "%s" UNCHANGED, err);
+        return cli_fail(i->cli, FAIL_INPUT, "%s" UNCHANGED, err);
     return 0;
 }
 

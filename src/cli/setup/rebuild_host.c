@@ -331,7 +331,7 @@ static int run_join(const struct rebuild *r, const char *endpoint)
         argv[n++] = "--allow-hidden-dir";
     if (setup_run(argv, r->s.json) == 0)
         return 0;
-    return cli_failed(r->s.cli, "this host could not rejoin the cluster; fix the error above, then run this command again");
+    return cli_fail(r->s.cli, FAIL_INCOMPLETE, "this host could not rejoin the cluster; fix the error above, then run this command again");
 }
 
 int rebuild_rejoin(struct rebuild *r, const struct meta_status *leader, const char *endpoint)

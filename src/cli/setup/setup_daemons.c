@@ -178,8 +178,8 @@ static int failed_start(const struct setup *s, const char *kind, uint32_t id, co
     }
     if (f)
         (void)fclose(f);
-    return cli_failed(s->cli, "tercet-%s --id=%" PRIu32 " failed to start: %s (log: %s). Fix that, then run this command again",
-                      kind, id, last, cli_quote(log));
+    return cli_fail(s->cli, FAIL_SYSTEM, "tercet-%s --id=%" PRIu32 " failed to start: %s (log: %s). Fix that, then run this command again",
+                    kind, id, last, cli_quote(log));
 }
 
 /* Waits for the daemon's readiness notification (sd_notify(3)) or its exit. */
@@ -224,7 +224,7 @@ static int start_plain(const struct setup *s, const char *kind, uint32_t id)
     if (running(s, kind, id))
         return 0;
     if (daemon_make_parents(log, why, sizeof why) < 0)
-        return cli_failed(s->cli, "%s", why);
+        return cli_fail(s->cli, FAIL_SYSTEM, "%s", why);
     fd = notify_socket(address);
     out = fd < 0 ? -1 : open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
     (void)setenv("NOTIFY_SOCKET", address, 1);
@@ -252,7 +252,7 @@ static int stop_plain(const struct setup *s, const char *kind, uint32_t id)
     if (p.fd >= 0) {
         (void)kill(pid, SIGTERM);
         if (poll(&p, 1, STOP_S * 1000) != 1) /* The pidfd becomes readable after its ports are closed. */
-            status = cli_failed(s->cli, "tercet-%s --id=%" PRIu32 " (pid %d) did not exit after SIGTERM", kind, id, (int)pid);
+            status = cli_fail(s->cli, FAIL_SYSTEM, "tercet-%s --id=%" PRIu32 " (pid %d) did not exit after SIGTERM", kind, id, (int)pid);
         (void)close(p.fd);
     }
     if (status == 0)
@@ -270,8 +270,8 @@ static int systemctl(const struct setup *s, const char *verb, const char *kind, 
 
     if (setup_run(argv, false) == 0)
         return 0;
-    return cli_failed(s->cli, "`systemctl %s%s %s` failed; check `journalctl -u %s -n 20`, then run this command again. If Tercet's "
-                      "systemd units are not installed, use --no-systemd", verb, now ? " --now" : "", unit, unit);
+    return cli_fail(s->cli, FAIL_SYSTEM, "`systemctl %s%s %s` failed; check `journalctl -u %s -n 20`, then run this command again. If "
+                    "Tercet's systemd units are not installed, use --no-systemd", verb, now ? " --now" : "", unit, unit);
 }
 
 int setup_start(const struct setup *s, const char *kind, uint32_t id)

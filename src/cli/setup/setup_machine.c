@@ -274,9 +274,9 @@ int setup_default_address(const struct setup *s, char ret[64])
         if (n == 1)
             return 0;
     }
-    return cli_failed(s->cli, "this host has %s; %s to say where other hosts can reach it",
-                      n ? "several addresses" : "only a loopback address",
-                      s->address_argument ? "give an ADDRESS" : "use --address=ADDRESS");
+    return cli_fail(s->cli, FAIL_REFUSED, "this host has %s; %s to say where other hosts can reach it",
+                    n ? "several addresses" : "only a loopback address",
+                    s->address_argument ? "give an ADDRESS" : "use --address=ADDRESS");
 }
 
 int setup_zone_check(const struct setup *s, const char *zone)
@@ -613,7 +613,7 @@ int setup_port_check(const struct setup *s, const char *own, const char *member)
     int r, status = 0;
 
     if (!f)
-        return cli_failed(s->cli, "cannot initialize the event loop");
+        return cli_fail(s->cli, FAIL_SYSTEM, "cannot initialize the event loop");
     r = env_listen(f->env, own, on_msg, &b, &b.port);
     if (r < 0)
         status = cli_fail(s->cli, failure_of(r), "cannot listen on %s: %s; nothing was changed. `ss -ltnp` shows which process uses the "

@@ -311,13 +311,13 @@ static int check_directory(const struct cli *c, const struct config *g)
     if (!n)
         return cli_usage_error(c, "%s has no section [%s.%" PRIu64 "]", c->config_path, c->server, id);
     if (config_unresolved(g, c->server, n->id, NULL))
-        return cli_failed(c, "%s", config_unresolved(g, c->server, n->id, NULL));
+        return cli_fail(c, FAIL_CONFIG, "%s", config_unresolved(g, c->server, n->id, NULL));
     if (daemon_check_dir(n->data, meta ? "identity.0" : "state-a", why, sizeof why) < 0)
-        return cli_failed(c, "[%s.%" PRIu64 "] data=%s", c->server, id, why);
+        return cli_fail(c, FAIL_CONFIG, "[%s.%" PRIu64 "] data=%s", c->server, id, why);
     if (n->fast && access(n->fast, F_OK) < 0 && errno != EACCES)
-        return cli_failed(c, "[%s.%" PRIu64 "] fast=%s: %s", c->server, id, n->fast, strerror(errno));
+        return cli_fail(c, FAIL_CONFIG, "[%s.%" PRIu64 "] fast=%s: %s", c->server, id, n->fast, strerror(errno));
     if (n->fast && (daemon_check_mounted(n->fast, why, sizeof why) < 0 || daemon_check_dir(n->fast, "state-a", why, sizeof why) < 0))
-        return cli_failed(c, "[%s.%" PRIu64 "] fast=%s", c->server, id, why);
+        return cli_fail(c, FAIL_CONFIG, "[%s.%" PRIu64 "] fast=%s", c->server, id, why);
     return CLI_OK;
 }
 

@@ -70,6 +70,17 @@ enum failure failure_of(int err)
     case TC_E_DAMAGED:
     case TC_E_CHUNK_CORRUPT:
         return FAIL_CORRUPT;
+    case TC_E_NOTDIR:
+    case TC_E_ISDIR:
+    case TC_E_NAMETOOLONG:
+    case TC_E_LOOP:
+        return FAIL_INPUT;
+    case TC_E_IO:
+        return FAIL_IO;
+    case TC_E_BAD_MESSAGE:
+        return FAIL_PROTOCOL;
+    case TC_E_INTR:
+        return FAIL_INTERRUPTED;
     default:
         return FAIL_OTHER;
     }

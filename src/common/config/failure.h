@@ -26,7 +26,12 @@
     X(REFUSED, "refused")                   \
     X(UNCONFIRMED, "confirmation_required") \
     X(INCOMPLETE, "incomplete")             \
-    X(CORRUPT, "corrupt")
+    X(CORRUPT, "corrupt")                   \
+    X(INPUT, "invalid_input")               \
+    X(IO, "io_error")                       \
+    X(SYSTEM, "system_error")               \
+    X(PROTOCOL, "protocol_error")           \
+    X(INTERRUPTED, "interrupted")
 
 enum failure {
 #define X(name, text) FAIL_##name,

@@ -71,7 +71,7 @@ def assignments(c, top):
     run(c, 'unset %s/d/sub' % top)
     assert document(c, 'get %s/d/sub' % top) == {'class': 'cold', 'inherited': True}
     os.unlink(top + '/d/deleted')
-    refused(c, 'set cold %s/d/sub/file' % top, 'failed', 'not a directory')
+    refused(c, 'set cold %s/d/sub/file' % top, 'invalid_input', 'not a directory')
     write(c.dir + '/client.key', subprocess.check_output([program('tercet'), '--config=' + c.conf, 'key', 'add', 'client'], text=True))
     os.chmod(c.dir + '/client.key', 0o600)
     refused(c, 'set cold %s --key=%s/client.key' % (top, c.dir), 'unauthorized', '--admin')

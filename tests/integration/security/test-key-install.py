@@ -49,7 +49,7 @@ def bad_input(top):
         before = state(top)
         for text in ('', '\n', CLIENT_KEY.split('\n')[0], RENEWED_KEY[:-5], 'Welcome to m1\n' + RENEWED_KEY, RENEWED_KEY + CLUSTER_KEY,
                      RENEWED_KEY.encode('utf-16'), RENEWED_KEY + '#' * 5000):
-            assert install(top + '/key', text, '--replace') == 'unauthorized' and state(top) == before, text
+            assert install(top + '/key', text, '--replace') == 'invalid_input' and state(top) == before, text
 
 
 @suite.case
