@@ -5,7 +5,7 @@ Everything is started by this process and ended by pid; nothing is found by name
 machine. A test that leaves its `with` block has unmounted, killed and removed what it made (kept on failure
 when TERCET_KEEP is set).
 """
-import atexit, contextlib, ctypes, errno, fcntl, glob, json, os, random, shutil, signal, socket, subprocess, sys, tempfile, threading, time
+import atexit, contextlib, ctypes, errno, fcntl, glob, json, os, random, re, shutil, signal, socket, subprocess, sys, tempfile, threading, time
 
 BUILD = os.environ.get('TERCET_BUILD') or os.path.join(os.path.dirname(__file__), '..', '..', 'build')
 BUILD = os.path.abspath(BUILD)
@@ -408,8 +408,10 @@ class Cluster:
         return os.path.join(self.data_dir, name)
 
     def tercet(self, *args, check=True, timeout=60):
-        return subprocess.run([*self.within('tercet'), program('tercet'), '--config=' + self.conf, *args], stdin=subprocess.DEVNULL,
+        done = subprocess.run([*self.within('tercet'), program('tercet'), '--config=' + self.conf, *args], stdin=subprocess.DEVNULL,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=check, timeout=timeout)
+        done.stdout = re.sub(r'(?m)^tercet [a-z]+: --config has no effect .*\n', '', done.stdout)  # Not every command needs it.
+        return done
 
     format_options: tuple[str, ...] = ()  # further arguments of `tercet format`
 

@@ -52,7 +52,7 @@ struct subcommand {
     const char *args;
     const char *brief;     /* a line for the family's help; NULL for a family's only row */
     const char *options;   /* the names of the family's options that it obeys, separated by spaces, or "*" for all but --servers */
-    const char *tolerates; /* options that a release accepted, and that have no effect here but cannot mislead */
+    const char *tolerates; /* options that a release accepted, and that have no effect here but cannot mislead; also config and key */
     int (*check)(struct context *c); /* optional: validates the command line before anything is contacted */
     int (*run)(struct context *c);   /* Both return an exit status. */
     enum needs needs;
@@ -90,6 +90,8 @@ extern const struct chapter chapters[];
 /* ---- dispatch.c ---- */
 
 int command_dispatch(int argc, char **argv);
+/* Warns about something on the command line that has no effect, unless the warning would end up in the JSON document. */
+void command_note_unused(const struct context *c, const char *what, const char *where);
 
 /* ---- table.c: queries of the table ---- */
 
@@ -117,6 +119,8 @@ enum needs family_needs(const struct family *f);
 bool command_has_word(const struct subcommand *k);
 bool command_is(const struct subcommand *k, const char *word);
 bool command_obeys(const struct subcommand *k, const char *option);
+/* Whether it accepts the common @option, which is "config" or "key", without using it. */
+bool command_ignores(const struct subcommand *k, const char *option);
 /* Whether the last argument may be a path that selects the cluster. */
 bool command_takes_path(const struct subcommand *k);
 /* For example, "tercet node drain NODE [PATH]". The caller frees it. */

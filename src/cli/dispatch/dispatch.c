@@ -7,9 +7,11 @@
  */
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/tercet.h"
+#include "common/auth/own_key.h"
 #include "common/base/build.h"
 
 #define WORDS_MAX 64
@@ -59,6 +61,27 @@ static const struct subcommand *select_command(const struct family *f, const str
     return plain ? plain : default_for_file(f, word);
 }
 
+/* A program may read both output streams as its document. */
+static bool streams_are_merged(void)
+{
+    struct stat out, err;
+
+    return !isatty(STDERR_FILENO) && fstat(STDOUT_FILENO, &out) == 0 && fstat(STDERR_FILENO, &err) == 0 && out.st_dev == err.st_dev &&
+           out.st_ino == err.st_ino;
+}
+
+void command_note_unused(const struct context *c, const char *what, const char *where)
+{
+    if (!c->json || !streams_are_merged())
+        cli_note(c->cli, "%s has no effect %s", what, where);
+}
+
+static void note_option(const struct context *c, const struct family *f, const char *option)
+{
+    command_note_unused(c, cli_keep(tc_asprintf("--%s", option)),
+                        cli_keep(tc_asprintf("on %s", *c->command->words ? c->command->words : f->name)));
+}
+
 /* Refuses every option that the subcommand would ignore. */
 static int check_options(const struct context *c, const struct family *f)
 {
@@ -76,8 +99,7 @@ static int check_options(const struct context *c, const struct family *f)
             if (o->requires && !cli_given(cli, o->requires))
                 return cli_usage_error(cli, "--%s requires --%s", o->name, o->requires);
         } else if (word_listed(k->tolerates, o->name)) {
-            if (!c->json) /* A program may read both output streams as its document. */
-                cli_note(cli, "--%s has no effect on %s", o->name, *k->words ? k->words : f->name);
+            note_option(c, f, o->name);
         } else {
             users = family_obeying(f, o->name);
             (void)cli_usage_error(cli, "--%s applies only to %s", o->name, users);
@@ -85,7 +107,26 @@ static int check_options(const struct context *c, const struct family *f)
             return CLI_USAGE;
         }
     }
+    if (cli->config_given && command_ignores(k, "config"))
+        note_option(c, f, "config");
+    if (cli->key && command_ignores(k, "key"))
+        note_option(c, f, "key");
     return 0;
+}
+
+/* Some subcommands contact the servers only if the mount cannot do the whole job. Any contact begins with loading a key. */
+static void note_unused_cluster(const struct context *c)
+{
+    static const char where[] = "here, because the servers did not have to be contacted";
+
+    if (c->command->needs != NEEDS_MOUNT || !command_obeys(c->command, "servers") || own_key_version() > 0)
+        return;
+    if (c->cli->config_given)
+        command_note_unused(c, "--config", where);
+    if (c->cli->key)
+        command_note_unused(c, "--key", where);
+    if (c->servers)
+        command_note_unused(c, "--servers", where);
 }
 
 static int run_command(struct context *c, const struct family *f)
@@ -119,6 +160,8 @@ static int run_command(struct context *c, const struct family *f)
         status = context_connect(c, c->command->needs);
     if (status == 0)
         status = c->command->run(c);
+    if (status == 0)
+        note_unused_cluster(c);
     context_close(c);
     return status;
 }

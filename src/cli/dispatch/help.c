@@ -87,7 +87,7 @@ static void print_options(const struct family *f, const char *word)
     char *all = family_obeying(f, "json");
 
     for (const struct subcommand *k = f->commands; k->words; k++)
-        common.hides_config = common.hides_config && (!is_shown(k, word) || (k->needs == NEEDS_MOUNT && !command_obeys(k, "servers")));
+        common.hides_config = common.hides_config && (!is_shown(k, word) || command_ignores(k, "config"));
     family_options(f, NULL, options);
     printf("\nOptions:\n");
     for (struct cli_option *o = options; o->name; o++) {

@@ -161,6 +161,11 @@ bool command_obeys(const struct subcommand *k, const char *option)
     return word_listed(k->options, "*") || word_listed(k->options, option);
 }
 
+bool command_ignores(const struct subcommand *k, const char *option)
+{
+    return word_listed(k->tolerates, option) || (k->needs == NEEDS_MOUNT && !command_obeys(k, "servers"));
+}
+
 bool command_takes_path(const struct subcommand *k)
 {
     return k->needs >= NEEDS_CLUSTER;

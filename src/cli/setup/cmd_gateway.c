@@ -83,12 +83,13 @@ static int load(struct gateway_cmd *c)
         (void)fstat(fileno(f), &c->st);
         if (ferror(f) || c->len > USERS_FILE_MAX) {
             (void)fclose(f);
-            return cli_failed(c->cli, "%s: %s", c->path, c->len > USERS_FILE_MAX ? "the file is larger than 1 MiB" : "read error");
+            return cli_fail(c->cli, c->len > USERS_FILE_MAX ? FAIL_LIMIT : FAIL_IO, "%s: %s", c->path,
+                            c->len > USERS_FILE_MAX ? "the file is larger than 1 MiB" : "read error");
         }
         (void)fclose(f);
     }
     if (input_utf16(c->text, c->len))
-        return cli_failed(c->cli, "%s is %s", c->path, input_utf16(c->text, c->len));
+        return cli_fail(c->cli, FAIL_INPUT, "%s is %s", c->path, input_utf16(c->text, c->len));
     c->all = users_parse(c->text, c->len, NULL, on_problem, c);
     return 0;
 }
@@ -158,7 +159,7 @@ static int read_secret(struct cli *cli, const char *file, char **ret_secret)
     FILE *f = strcmp(file, "-") == 0 ? stdin : fopen(file, "re");
     const char *why = f ? NULL : strerror(errno), *secret = NULL, *warning = NULL;
     char text[INPUT_SIZE];
-    int r = f ? 0 : -TC_E_IO, status = 0;
+    int r = f ? 0 : tc_error_from_errno(errno), status = 0;
 
     if (f == stdin && isatty(STDIN_FILENO))
         (void)terminal_ask("Secret access key: ", text, sizeof text); /* A line that does not fit fails the check below. */
@@ -167,7 +168,7 @@ static int read_secret(struct cli *cli, const char *file, char **ret_secret)
     if (f && f != stdin)
         (void)fclose(f);
     if (r < 0 && r != -TC_E_FBIG) /* The name is not shown, because it may be a secret that was given in place of its file. */
-        status = cli_failed(cli, "cannot read the secret from --secret-file: %s", why);
+        status = cli_fail(cli, r == -TC_E_INVAL ? FAIL_INPUT : failure_of(r), "cannot read the secret from --secret-file: %s", why);
     else if ((why = s3_key_find_secret(text, &secret, &warning)))
         status = cli_usage_error(cli, "%s", why);
     else
@@ -405,7 +406,7 @@ static int do_user(struct gateway_cmd *c)
     hash = *password ? hash_new(password, random) : tc_strdup(old->hash);
     explicit_bzero(password, sizeof password);
     if (!hash)
-        return cli_failed(c->cli, "cannot hash this password");
+        return cli_fail(c->cli, FAIL_INPUT, "cannot hash this password");
     status = put(c, old, hash);
     if (status == 0 && weak)
         cli_note(c->cli, "warning: the password is shorter than %d characters and easy to guess", PASSWORD_SHORT);
@@ -596,14 +597,18 @@ static void read_address(struct gateway_cmd *c)
 }
 
 /* Takes from the configuration whatever the options leave open. Returns 0 or an exit status. */
-static int complete(struct gateway_cmd *c, enum action action)
+static int complete(const struct context *context, struct gateway_cmd *c, enum action action)
 {
-    int status = 0;
+    char err[1024];
 
-    if (c->users && action == DO_LINK && !c->url && c->cli->config_given)
+    if (c->users && c->cli->config_given && action == DO_LINK && !c->url)
         read_address(c);
-    if (c->users || !cli_config(c->cli, &c->config, &status))
-        return status;
+    else if (c->users && c->cli->config_given)
+        command_note_unused(context, "--config", "together with --users");
+    if (c->users)
+        return 0;
+    if (config_load(c->cli->config_path, &c->config, err, sizeof err) < 0)
+        return cli_fail(c->cli, FAIL_CONFIG, "%s%s", c->cli->config_from_env ? CONFIG_PATH_VARIABLE ": " : "", err);
     c->users = c->config->gateway.users;
     if (!c->users)
         return cli_usage_error(c->cli, "no users file is configured; add users = /etc/tercet/gateway.users to [gateway] in %s, "
@@ -652,7 +657,7 @@ static int run(struct context *context)
     struct gateway_cmd *c = &state;
     enum action action = (enum action)context->command->op;
     bool creates = action == DO_USER || action == DO_TOKEN || action == DO_S3KEY;
-    int status = complete(c, action);
+    int status = complete(context, c, action);
 
     if (status == 0 && c->secret_file)
         status = read_secret(c->cli, c->secret_file, &c->secret);
@@ -692,16 +697,16 @@ static const struct cli_option options[] = {
 
 #define ACCOUNT "users role directory uid gid"
 #define ACTION(action) .needs = NEEDS_FILES, .check = check, .run = run, .op = (action)
-#define CHANGE(action) .tolerates = "url", .changes = true, ACTION(action)
+#define CHANGE(action) .tolerates = "url key", .changes = true, ACTION(action)
 
 static const struct subcommand subcommands[] = {
-    {"list", NULL, "list the users, and report invalid lines in the users file", "users", .tolerates = "url", ACTION(DO_LIST)},
+    {"list", NULL, "list the users, and report invalid lines in the users file", "users", .tolerates = "url key", ACTION(DO_LIST)},
     {"user", "NAME", "add or change a user; prompts for the password, or reads it from standard input", ACCOUNT, CHANGE(DO_USER)},
     {"token", "NAME", "create an API token for a program; it is printed once, and only its hash is stored", ACCOUNT, CHANGE(DO_TOKEN)},
     {"s3key", "NAME", "create, import or change an S3 key; NAME is the access key ID, and a new secret is printed once",
      ACCOUNT " buckets all-buckets governance no-governance secret-file keep-secret", CHANGE(DO_S3KEY)},
     {"remove", "NAME", "remove a user, token or S3 key, which ends their sessions", "users", CHANGE(DO_REMOVE)},
-    {"link", "NAME", "print a login link that works once, within 10 minutes", "users url", ACTION(DO_LINK)},
+    {"link", "NAME", "print a login link that works once, within 10 minutes", "users url", .tolerates = "key", ACTION(DO_LINK)},
     {0},
 };
 

@@ -108,8 +108,10 @@ static int create(struct context *c)
 
     if (c->cli->n_args && !strchr(c->cli->args[0], '/') && c->cli->args[0][0] != '.')
         return cli_usage_error(c->cli, "unexpected argument %s; to name a client key, use `tercet key add`", cli_quote(c->cli->args[0]));
-    if (c->cli->n_args && !c->json)
-        cli_note(c->cli, "%s has no effect on new; to choose the key file, use --key=FILE", cli_quote(c->cli->args[0]));
+    if (c->cli->n_args)
+        command_note_unused(c, cli_quote(c->cli->args[0]), "on new; to choose the key file, use --key=FILE");
+    if (c->cli->key && c->cli->config_given)
+        command_note_unused(c, "--config", "on new together with --key");
     status = choose_file(c->cli, &path, &for_daemons);
     return status ? status : make_secret(c, path);
 }
@@ -416,7 +418,7 @@ static int check(struct context *c)
         return cli_usage_error(c->cli, "--from is empty; give addresses such as 10.0.3.0/24,10.0.4.7, or omit it to allow any address");
     if (given.ssh && !given.ssh[0])
         return cli_usage_error(c->cli, "--ssh takes a command, as in --ssh=ssh");
-    return sodium_init() < 0 ? cli_failed(c->cli, "cannot initialize the random number generator") : 0;
+    return sodium_init() < 0 ? cli_fail(c->cli, FAIL_SYSTEM, "cannot initialize the random number generator") : 0;
 }
 
 static int add(struct context *c)

@@ -33,6 +33,8 @@ ARGUMENTS = {
 }
 # The machine that runs a command, if it is not the first. The fourth is a server without metadata, and the fifth is fresh.
 MACHINES = {'init': 4, 'join': 4, 'leave': 3, 'set-address': 3}
+# Mirrors are defined in the directory of the configuration, so that file need not be valid.
+INDIRECT = {('mirror status', 'config'), ('mirror status', 'key')}
 # Values for options, by the name of the option or else of its value.
 VALUES = {'servers': 'm2', 'since': '1h', 'until': 'now', 'type': 'node', 'severity': 'info', 'mount': '/mnt/t', 'url': 'http://m1',
           'users': '/etc/tercet/users', 'placement': 'own', 'timeout-ms': '2000', 'state': '/var/lib/tercet', 'DIR': '/srv/disk2',
@@ -58,7 +60,7 @@ def table_is_consistent():
     for family, row, name in family_rows():
         known = {option['name'] for option in family['options']}
         obeyed, tolerated = (set((row[key] or '').split()) - {'*'} for key in ('options', 'tolerates'))
-        assert obeyed | tolerated <= known and not tolerated & set(row['obeys']), name
+        assert obeyed | tolerated - {'config', 'key'} <= known and not tolerated & set(row['obeys']), name
         assert 'dry-run' not in (tolerated if row['changes'] else obeyed), name
     for family in TABLE:
         obeyed = {name for row in family['commands'] for name in row['obeys']}
@@ -96,6 +98,9 @@ def try_subcommand(machine, family, row, name):
     for guard in harmless:
         p = attempt(machine, line + ' ' + guard)
         assert p.returncode == 0 or name == 'rebuild', p  # There is nothing to rebuild while the cluster runs.
+        for option in 'config', 'key':  # A file that is not usable is either noticed or said to be unused.
+            p = attempt(machine, '%s %s --%s=/etc/hosts --json' % (line, guard, option))
+            assert p.returncode != 0 or '--%s has no effect' % option in p.stderr or (name, option) in INDIRECT, p
     for option in family['options']:
         extended = '%s %s' % (line, written(option))
         p = attempt(machine, extended + ' --check-config')
