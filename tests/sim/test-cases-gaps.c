@@ -307,7 +307,7 @@ START_TEST(a_sparse_image_blocks_no_repair)
         s.c->stores[i].server->cfg.memory.listings = REPAIR_TABLE_BYTES;
     settle();
     scene_run(&s, 10000);
-    ck_assert_uint_lt((work_done() - before) / IMAGE_CHUNKS, 10 * WORK_ROW_UNITS); /* It is written and listed, but not loaded. */
+    ck_assert_uint_lt((work_done() - before) / IMAGE_CHUNKS, (uint64_t)10 * WORK_ROW_UNITS); /* Few of them are loaded. */
     ck_assert_uint_eq(corrupt_chunks(hole), 26);
     run(0, clear_small_files);
     scene_run(&s, 10000);

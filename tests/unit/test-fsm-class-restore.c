@@ -350,7 +350,7 @@ START_TEST(most_placement_groups)
     enroll(&live, 30, 3);
     restore(_i);
     assert_classes_of(newest);
-    ck_assert_uint_lt(restore_bytes, REPLICA_ENTRY_MAX / 4 * 3);
+    ck_assert_uint_lt(restore_bytes, (uint64_t)REPLICA_ENTRY_MAX / 4 * 3);
     ck_assert_uint_lt(restore_work, WORK_STEP_MAX);
 }
 END_TEST
