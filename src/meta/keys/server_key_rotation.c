@@ -245,7 +245,7 @@ void keys_status(struct meta_server *s, struct meta_status *d)
                                                 "was retired");
 
         p->severity = SEVERITY_WARNING;
-        p->cure = "run `tercet key renew NAME` for each, and install the new file on the client; or revoke the key if it is gone";
+        p->cure = "for each, run `tercet key renew NAME | ssh HOST tercet key install --replace`, or revoke the key if it is unused";
     }
     if (keys.n)
         name_clients(d, PROBLEM_KEY_RETIRED, &keys, "client keys no longer work, because their secret was retired");
