@@ -36,8 +36,14 @@ static char *replace_refusal(uint32_t node, int err)
 {
     switch (-err) {
     case TC_E_AGAIN:
-        return tc_asprintf("storage node %u is not waiting with an empty data directory; mount the new disk in place of the old one, start "
-                           "tercet-storage, and run this command again", node);
+        return tc_asprintf("storage node %u is not waiting with an empty data directory; mount the new disk, and run `tercet node replace "
+                           "%u DIR` on its server, where DIR is the mount point", node, node);
+    case TC_E_XDEV:
+        return tc_asprintf("refused: the empty data directory of storage node %u is on the root filesystem. Mount the new disk there and "
+                           "run this command again, or add --allow-system-disk to use the system disk anyway", node);
+    case TC_E_EXIST:
+        return tc_asprintf("refused: daemons at several addresses have the ID of storage node %u. Stop all but the one that is to replace "
+                           "it; `tercet status` lists them", node);
     case TC_E_BUSY:
         return tc_asprintf("refused: storage node %u is up and has its data; stop it before you replace its disk", node);
     case TC_E_QUORUM_LOST:
@@ -140,11 +146,11 @@ static const uint32_t admin_of[] = {
 };
 
 /* Each of these requests sets a state, so sending it twice does no harm. */
-static struct node_admin_result say(struct fiber *f, struct tool_members *m, const struct leader_search *search, uint32_t node,
-                                    enum node_action verb, uint32_t accepts)
+static struct node_admin_result say(struct fiber *f, struct tool_members *m, const struct leader_search *search, enum node_action verb,
+                                    const struct node_admin_req *body)
 {
-    const struct node_admin_req body = {.node = node, .admin = admin_of[verb], .accepts = accepts};
-    const struct leader_request req = {.type = MSG_NODE_ADMIN, .body = &body, .search = *search,
+    const uint32_t node = body->node;
+    const struct leader_request req = {.type = MSG_NODE_ADMIN, .body = body, .search = *search,
                                        .transient_ms = verb == NODE_REPLACE ? NEWCOMER_MS : 0};
     struct leader_reply reply;
     int err = leader_ask(f, m, &req, &reply);
@@ -205,6 +211,24 @@ static void explain(struct fiber *f, struct tool_members *m, const struct leader
     tool_status_fini(&s);
 }
 
+static struct node_admin_result request(struct fiber *f, const struct tool_members *m, enum node_action verb, struct node_admin_req body)
+{
+    const struct leader_search search = {.limits.until = leader_deadline(f->env, m)};
+    struct node_admin_result result = {0};
+    struct tool_members own;
+
+    body.admin = admin_of[verb];
+    tool_members_copy(m, &own);
+    if (verb != NODE_ADD && verb != NODE_REPLACE)
+        result = check(f, &own, &search, body.node, verb);
+    if (!result.text)
+        result = say(f, &own, &search, verb, &body);
+    if (result.err == -TC_E_QUORUM_LOST || result.err == -TC_E_BUSY)
+        explain(f, &own, &search, body.node, verb, &result);
+    tool_members_fini(&own);
+    return result;
+}
+
 struct node_admin_result node_admin_ask(struct fiber *f, const struct tool_members *m, uint32_t node, enum node_action verb)
 {
     return node_admin_accept(f, m, node, verb, 0);
@@ -213,19 +237,14 @@ struct node_admin_result node_admin_ask(struct fiber *f, const struct tool_membe
 struct node_admin_result node_admin_accept(struct fiber *f, const struct tool_members *m, uint32_t node, enum node_action verb,
                                            uint32_t accepts)
 {
-    const struct leader_search search = {.limits.until = leader_deadline(f->env, m)};
-    struct node_admin_result result = {0};
-    struct tool_members own;
+    return request(f, m, verb, (struct node_admin_req){.node = node, .accepts = accepts});
+}
 
-    tool_members_copy(m, &own);
-    if (verb != NODE_ADD && verb != NODE_REPLACE)
-        result = check(f, &own, &search, node, verb);
-    if (!result.text)
-        result = say(f, &own, &search, node, verb, accepts);
-    if (result.err == -TC_E_QUORUM_LOST || result.err == -TC_E_BUSY)
-        explain(f, &own, &search, node, verb, &result);
-    tool_members_fini(&own);
-    return result;
+struct node_admin_result node_admin_replace(struct fiber *f, const struct tool_members *m, uint32_t node, const char *endpoint,
+                                            bool system_disk)
+{
+    return request(f, m, NODE_REPLACE,
+                   (struct node_admin_req){.node = node, .endpoint = wire_str_of(endpoint ? endpoint : ""), .system_disk = system_disk});
 }
 
 /* ---- progress ---- */

@@ -34,6 +34,9 @@ struct node_admin_result node_admin_ask(struct fiber *f, const struct tool_membe
 /* The same for a drain or removal that may lower the fault tolerance, as far as @accepts of node_admin_req says. */
 struct node_admin_result node_admin_accept(struct fiber *f, const struct tool_members *m, uint32_t node, enum node_action verb,
                                            uint32_t accepts);
+/* NODE_REPLACE for the daemon at @endpoint, which may be NULL. With @system_disk, it may be on the root filesystem. */
+struct node_admin_result node_admin_replace(struct fiber *f, const struct tool_members *m, uint32_t node, const char *endpoint,
+                                            bool system_disk);
 
 /* The progress of an action that moves data. Initialize @node and @verb, and set the rest to zero. */
 struct node_progress {

@@ -122,6 +122,8 @@ cli_sources = files(
   'setup/key_install.c',
   'setup/key_rotate.c',
   'setup/node_fast.c',
+  'setup/node_replace.c',
+  'setup/own_node.c',
   'setup/rebuild_host.c',
   'setup/rebuild_survey.c',
   'setup/setup_cluster.c',

@@ -2,6 +2,7 @@
 /*
  * tercet-storage: one storage node as a daemon, in the foreground.
  */
+#include <libgen.h>
 #include <signal.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -85,13 +86,14 @@ static uint32_t group(void *arg, struct config_member *ret)
 /* On which disk the data directory is. */
 static void look_where(struct storage_config *cfg)
 {
-    char *above = tc_asprintf("%s/..", cfg->dir);
+    char *above = tc_asprintf("%s/..", cfg->dir), *copy = tc_strdup(cfg->dir);
     struct stat dir, parent, root;
+    const bool exists = stat(cfg->dir, &dir) == 0;
 
-    if (stat(cfg->dir, &dir) == 0) { /* else it is made, or opening it says why not */
-        cfg->mounted = stat(above, &parent) == 0 && parent.st_dev != dir.st_dev;
+    cfg->mounted = exists && stat(above, &parent) == 0 && parent.st_dev != dir.st_dev;
+    if (exists || stat(dirname(copy), &dir) == 0) /* A missing directory is created, or opening it says why not. */
         cfg->system_disk = stat("/", &root) == 0 && root.st_dev == dir.st_dev;
-    }
+    free(copy);
     free(above);
 }
 

@@ -2,14 +2,17 @@
 /*
  * tercet node: storage nodes as operators see them. list shows them; add, drain, replace, remove and maintenance are a word to
  * the metadata leader (one log entry), which does the rest by itself: this command only watches, and may be stopped.
- * The subcommand fast works on this host instead (setup/node_fast.c), and kind asks the node itself.
+ * The subcommand fast works on this host instead (setup/node_fast.c), as does replace if it is given a directory (setup/node_replace.c).
+ * The subcommand kind asks the node itself.
  */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "admin/status_documents.h"
 #include "admin/node_admin.h"
+#include "cli/mount/mount_cluster.h"
 #include "cli/setup/setup.h"
 #include "common/wire/classes.h"
 #include "common/wire/disk_kind.h"
@@ -32,6 +35,7 @@ static bool cancel, no_wait;
 static uint64_t survive;
 static struct setup setup;
 static struct node_fast fast;
+static const char *new_disk;
 
 /* ---- list ---------------------------------------------------------------------------------------- */
 
@@ -84,7 +88,8 @@ static uint32_t accepted(const struct context *c)
 /* Returns an exit status; what there is to say is said. @p: what goes on already, or NULL. */
 static int say(struct node_cmd *c, enum node_action verb, const struct node_progress *p)
 {
-    struct node_admin_result said = node_admin_accept(c->x->f, &c->x->members, c->node, verb, accepted(c->x));
+    struct node_admin_result said = verb == NODE_REPLACE ? node_admin_replace(c->x->f, &c->x->members, c->node, NULL, setup.system_disk)
+                                                         : node_admin_accept(c->x->f, &c->x->members, c->node, verb, accepted(c->x));
 
     c->error = said.error;
     cli_keep(said.text);
@@ -196,10 +201,31 @@ static int change(struct context *context)
         action = NODE_MAINTENANCE_STOP;
     if (cancel)
         action = NODE_DRAIN_STOP;
-    status = say(&c, action, NULL);
+    status = new_disk ? node_replace(context, &setup, c.node, new_disk) : say(&c, action, NULL);
     if (status == 0 && !no_wait && (action == NODE_ADD || action == NODE_DRAIN || action == NODE_REPLACE))
         status = watch(&c, action);
     return tell(&c, status);
+}
+
+/* The last argument has always selected the cluster if it is on a Tercet mount, where no disk can be. */
+static int check_replace(struct context *c)
+{
+    static const char *const local[] = {"allow-hidden-dir", "no-systemd", "state"};
+    struct cli *cli = c->cli;
+    struct mount_cluster mount;
+    const int r = cli->cluster_path && cli->n_args == 1 ? mount_cluster_of_path(cli->cluster_path, &mount) : 0;
+
+    if (r == ENODEV || r == ENOENT)
+        new_disk = TAKE(cli->cluster_path);
+    else if (cli->n_args > 1)
+        new_disk = cli->args[1];
+    if (new_disk && (c->servers || cli->cluster_path))
+        return cli_usage_error(cli, "with DIR, this host's configuration selects the cluster; omit --servers and PATH");
+    for (size_t i = 0; i < ARRAY_SIZE(local) && !new_disk; i++) {
+        if (cli_given(cli, local[i]))
+            return cli_usage_error(cli, "--%s needs DIR, the mount point of the new disk", local[i]);
+    }
+    return 0;
 }
 
 static int kind_failed(struct context *c, const struct status_node *n, int err)
@@ -274,7 +300,8 @@ static const struct subcommand subcommands[] = {
      .needs = NEEDS_CLUSTER, .run = list},
     {"add", "NODE", "put a running node into service and follow the rebalancing", "no-wait", CHANGE(NODE_ADD)},
     {"drain", "NODE", "move all data off a node; files remain available", "cancel no-wait survive", CHANGE(NODE_DRAIN)},
-    {"replace", "NODE", "rebuild a node whose disk was lost, once it is running with an empty directory", "no-wait", CHANGE(NODE_REPLACE)},
+    {"replace", "NODE [DIR]", "on the node's server, rebuild it on the new disk at DIR; without DIR, approve a node that is waiting",
+     "no-wait allow-system-disk allow-hidden-dir no-systemd state", .check = check_replace, CHANGE(NODE_REPLACE)},
     {"remove", "NODE", "remove a node that is drained, or that is down and has been rebuilt elsewhere", "survive", .tolerates = "no-wait",
      CHANGE(NODE_REMOVE)},
     {"maintenance", "NODE on|off", "while on, the node's replicas are not rebuilt elsewhere if it goes down", .tolerates = "no-wait",
@@ -295,7 +322,7 @@ const struct family node_command = {
     .examples = "tercet node list\n"
                 "tercet node drain 4                     # move all data off storage node 4\n"
                 "tercet node remove 4                    # once it is drained\n"
-                "tercet node replace 3                   # after replacing its disk\n"
+                "tercet node replace 3 /srv/disk1        # rebuild it on the new disk that is mounted there\n"
                 "tercet node add 4                       # return a drained node to service\n"
                 "tercet node fast 4 /srv/ssd             # put an SSD in front of its spinning disk\n"
                 "tercet node maintenance 2 on            # before rebooting its server",

@@ -235,9 +235,19 @@ int replace_remove_member(struct join *j)
     return status;
 }
 
+static const char *own_endpoint(const struct join *j, uint32_t node)
+{
+    for (unsigned i = 0; i < j->n_disks; i++) {
+        if (j->disks[i].node == node)
+            return j->disks[i].endpoint;
+    }
+    return NULL;
+}
+
 void replace_request(struct join *j, uint32_t node, enum node_action verb)
 {
-    struct node_admin_result said = node_admin_ask(j->s.f, &j->m, node, verb);
+    struct node_admin_result said = verb == NODE_REPLACE ? node_admin_replace(j->s.f, &j->m, node, own_endpoint(j, node), j->s.system_disk)
+                                                         : node_admin_ask(j->s.f, &j->m, node, verb);
 
     cli_keep(said.text);
     if (said.refused)

@@ -26,7 +26,7 @@
 struct move {
     struct setup *s;
     const struct node_fast *asked;
-    struct config *config;
+    const struct config *config;
     const struct config_node *node;
     struct tool_members *members;
     struct disk_fast state;
@@ -76,13 +76,8 @@ static bool is_up(struct move *m, uint64_t since, bool sound)
 
 static int check_dispensable(const struct move *m)
 {
-    const char *name = cli_keep(tc_asprintf("storage.%" PRIu32, m->node->id));
-
-    if (setup_tercet(m->s, (const char *[]){"ok-to-stop", "--timeout=10s", name, NULL}, true) == 0)
-        return 0;
-    return cli_fail(m->s->cli, FAIL_REFUSED, "files would be unavailable without storage node %" PRIu32 UNCHANGED ". `tercet ok-to-stop "
-                    "%s` gives the reason. %s", m->node->id, name,
-                    m->asked->rebuild ? "Keep both of the node's devices" : "To accept the interruption, add --force");
+    return own_node_dispensable(m->s, m->node->id,
+                                m->asked->rebuild ? "Keep both of the node's devices" : "To accept the interruption, add --force");
 }
 
 static int check_target(const struct move *m)
@@ -295,20 +290,7 @@ static int run(struct move *m)
 int node_fast(struct context *c, struct setup *s, const struct node_fast *asked)
 {
     struct move m = {.s = s, .asked = asked, .members = &c->members};
-    static struct config *config; /* It lasts until the process exits. */
-    char err[600];
-    int status = setup_begin(s, c);
+    int status = own_node_find(c, s, asked->node, &m.config, &m.node);
 
-    if (status != 0)
-        return status;
-    if (config_load(s->conf, &config, err, sizeof err) < 0)
-        return cli_fail(s->cli, FAIL_CONFIG, "%s. Run this command on the node's own server", err);
-    for (uint32_t i = 0; i < config->n_metas; i++)
-        tool_members_add(m.members, config->metas[i].id, config->metas[i].endpoint);
-    m.config = config;
-    m.node = config_storage(config, asked->node);
-    if (m.node && setup_endpoint_here(m.node->endpoint))
-        return run(&m);
-    return cli_fail(s->cli, FAIL_NOT_FOUND, "storage node %" PRIu32 " is not on this host. Run this command on the server that "
-                    "`tercet node list` shows for it", asked->node);
+    return status ? status : run(&m);
 }

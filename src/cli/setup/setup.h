@@ -147,6 +147,18 @@ int setup_fast_find(const struct setup *s, const char *data, char ret[PATH_MAX])
 /* Makes @dir, or none if it is empty, the fast device of @node in the configuration *@text, and validates the result. */
 int setup_fast_configure(const struct setup *s, char **text, uint32_t node, const char *dir);
 
+/* ---- own_node.c: a storage node of this host ---- */
+
+/* Calls setup_begin(), adds the metadata servers to c->members, and finds the node @id. The results last until the process exits. */
+int own_node_find(struct context *c, struct setup *s, uint32_t id, const struct config **ret_config, const struct config_node **ret_node);
+/* Checks that the node can be stopped. A refusal ends with the sentence @advice. */
+int own_node_dispensable(const struct setup *s, uint32_t id, const char *advice);
+
+/* ---- node_replace.c ---- */
+
+/* Runs @node on the new disk that is mounted at @dir, and returns when the leader has admitted it. */
+int node_replace(struct context *c, struct setup *s, uint32_t node, const char *dir);
+
 /* ---- node_fast.c ---- */
 
 struct node_fast {

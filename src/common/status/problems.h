@@ -99,6 +99,7 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
       "give each node its own endpoint in the configuration on every host, then start the one that is down; if it is permanently lost, " \
       "run `tercet node remove N`") \
     P(PROBLEM_NODE_EMPTY, "node_empty", STORAGE, WARNING, NULL) \
+    P(PROBLEM_NODE_DUPLICATE, "node_duplicate", STORAGE, WARNING, NULL) \
     P(PROBLEM_NODE_DISK_ERROR, "node_disk_error", STORAGE, WARNING, \
       "replace the disk: stop the node, mount a new disk at the same path and start the node again") \
     P(PROBLEM_NODE_SMART_FAILING, "node_smart_failing", STORAGE, WARNING, NULL) \

@@ -1356,7 +1356,8 @@ WIRE_DECLARE(status_res, STATUS_RES)
     S(backup_info, backup, 60, false)                                                          \
     S(shipped_log, log, 61, false)                                                             \
     F(boolean, corrupt, 68, false) /* with empty: the node's corrupt files are still in place (PROTOCOL 4.15) */ \
-    F(u32, level, 70, false) /* of the program; absent before 0.4.0 */
+    F(u32, level, 70, false) /* of the program; absent before 0.4.0 */                         \
+    F(boolean, system_disk, 71, false) /* The directory is on the root filesystem. */
 WIRE_DECLARE(store_register_req, STORE_REGISTER_REQ)
 
 /* Why a store is not let in now (PROTOCOL 6.1), with BUSY. It asks again. */
@@ -1366,6 +1367,8 @@ enum store_wait {
     STORE_WAIT_COPIES = 2, /* so, and groups would be left without a quorum of whole copies */
     STORE_WAIT_REBUILD = 3, /* so, and copies are not to be made anew yet: rebuild_after_ms, maintenance */
     STORE_WAIT_TAKEN = 4,  /* another took its place, is up, and is not filled yet: until then this one may be needed */
+    STORE_WAIT_SYSTEM_DISK = 5, /* Its directory is on the root filesystem, unlike the old node's. */
+    STORE_WAIT_ADDRESS = 6,     /* Its address is not that of the old node. */
 };
 
 #define STORE_REGISTER_RES(F, S, L)                                                            \
@@ -1409,7 +1412,9 @@ WIRE_DECLARE(layout_promise, LAYOUT_PROMISE)
     F(u32, node, 1, true)                                                                      \
     F(u32, admin, 2, true) /* enum store_admin */                                              \
     F(u32, accepts, 3, false) /* 1 + the losses that data must still survive if a promise has to be lowered; 0: none may be */ \
-    L(layout_promise, promises, 4, false) /* only in the entry: the lowered promises */
+    L(layout_promise, promises, 4, false) /* only in the entry: the lowered promises */        \
+    F(boolean, system_disk, 5, false) /* The replacement may be on the root filesystem. */     \
+    F(str, endpoint, 6, false)        /* of the replacement; without it, the leader chooses (PROTOCOL 6.1) */
 WIRE_DECLARE(node_admin_req, NODE_ADMIN_REQ)
 
 #define PG_READY(F, S, L)                                                                      \

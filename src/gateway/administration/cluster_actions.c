@@ -57,6 +57,8 @@ static int node_refused(struct job *job, enum node_action verb, const struct nod
         {-TC_E_QUORUM_LOST, 409, "too_few", "start or add storage nodes first"},
         {-TC_E_BUSY, 409, "in_use", "drain the node first"},
         {-TC_E_NOTEMPTY, 409, "refused", "/api/v1/status lists the cluster's problems"},
+        {-TC_E_XDEV, 409, "refused", "mount the new disk first"},
+        {-TC_E_EXIST, 409, "refused", "/api/v1/status lists the cluster's problems"},
         {-TC_E_AGAIN, 409, "nobody_waits", "start tercet-storage on that host with an empty data directory"},
         {0, 409, "is_drained", "cancel the drain with POST /api/v1/nodes/N/drain/stop"},
     };

@@ -12,6 +12,9 @@
  * - At once, if the old node was drained.
  * - On an operator's command (`tercet node replace`), if every group has a quorum without the old node.
  *
+ * A newcomer at another address always needs that command, because it may have the number by mistake. So does one on the root filesystem
+ * in place of a node that had a disk of its own, and the command must then allow the system disk.
+ *
  * Replacements are accepted one at a time, and not while an entry of the planner is in flight, so that each is judged by the groups as the
  * previous entry left them.
  *
@@ -26,10 +29,12 @@
 
 #include <stdio.h>
 
+#include "common/env/resolver.h"
+
 #define NEWCOMERS_MAX 64u
 #define GONE_NS (5 * NS_PER_S)     /* A newcomer retries several times a second. */
 #define LOOK_NS (500 * NS_PER_MS)  /* between two evaluations of a newcomer, because each scans all groups */
-#define TEXT_MAX 512
+#define TEXT_MAX 1024
 #define GONE "this data directory belongs to a storage node that was removed or replaced"
 
 struct newcomer {
@@ -37,9 +42,11 @@ struct newcomer {
     uint32_t node, wait;
     bool granted; /* An operator has approved the replacement. */
     bool corrupt; /* It stands in for the old node, whose corrupt files are still in its directory (PROTOCOL 4.15). */
-    bool fragments; /* Other nodes have failed to rebuild fragments, which waiting may not change, but an operator can overrule. */
+    bool duplicate; /* The old node is running. */
+    bool elsewhere, system_disk; /* It differs from the old node in its address, and in being on the root filesystem. */
     uint64_t since, asked_at, looked_at;
     uint64_t held, groups, lacking; /* the old node's bytes, its groups, and those of them that lack a quorum without it */
+    uint64_t blocked;               /* the groups that lack one even if incomplete replicas count, so that no operator can approve it */
     const char *kinds;              /* of those groups, for messages */
     char endpoint[128], dir[160];
 };
@@ -123,11 +130,16 @@ static void copy_text(char *to, size_t room, struct wire_str from)
     to[n] = 0;
 }
 
-/* Finds or adds the newcomer. If the table is full, the one that has been silent longest is forgotten. */
+static bool is_text(const char *text, struct wire_str other)
+{
+    return strlen(text) == other.n && memcmp(text, other.p, other.n) == 0;
+}
+
+/* Finds or adds the newcomer. It takes the place of an earlier one at its address, or else of the one that has been silent longest. */
 static struct newcomer *newcomer_get(struct meta_server *s, const struct store_register_req *req)
 {
     struct lead *l = s->lead;
-    struct newcomer *c = NULL;
+    struct newcomer *c = NULL, *earlier = NULL;
 
     if (!l->newcomers)
         l->newcomers = tc_calloc(NEWCOMERS_MAX, sizeof(*l->newcomers));
@@ -136,54 +148,62 @@ static struct newcomer *newcomer_get(struct meta_server *s, const struct store_r
             return &l->newcomers[i];
         if (!c || l->newcomers[i].asked_at < c->asked_at)
             c = &l->newcomers[i];
+        if (l->newcomers[i].node == req->node && is_text(l->newcomers[i].endpoint, req->endpoint))
+            earlier = &l->newcomers[i];
     }
+    c = earlier ? earlier : c;
     *c = (struct newcomer){.store = req->store, .node = req->node, .corrupt = req->corrupt};
     copy_text(c->endpoint, sizeof(c->endpoint), req->endpoint);
     copy_text(c->dir, sizeof(c->dir), req->dir);
     return c;
 }
 
-static struct newcomer *newcomer_ask(struct meta_server *s, const struct store_register_req *req)
+static struct newcomer *newcomer_ask(struct meta_server *s, const struct store_register_req *req, bool duplicate)
 {
     struct newcomer *c = newcomer_get(s, req);
 
-    if (!here(s, c))
+    if (!here(s, c) || c->duplicate != duplicate)
         c->since = env_now(s->env);
+    c->duplicate = duplicate;
+    c->granted = c->granted && !duplicate; /* An approval does not outlast the return of the old node. */
     c->asked_at = env_now(s->env);
     c->kinds = layout_count(fsm_groups(s->fsm).classes) ? "placement or holder" : "placement";
     return c;
 }
 
-static bool others_lack_fragments(struct meta_server *s)
+/* Before the leader has heard the old node, only the size of its disk shows that it was on the same filesystem. */
+static bool moves_to_system_disk(struct meta_server *s, const struct fsm_store *old, const struct store_register_req *req)
 {
-    uint32_t n;
-    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+    const struct meta_store *h = store_find_health(s, old->store);
 
-    for (uint32_t i = 0; i < n; i++) {
-        if (copy_good(s, st[i].store, false, 0) && (store_find_health(s, st[i].store)->notes & STORE_LACKS_FRAGMENTS))
-            return true;
-    }
-    return false;
+    return req->system_disk && !req->corrupt && req->capacity != old->capacity && !(h && (h->flags & STORE_SYSTEM_DISK));
+}
+
+static void describe(struct meta_server *s, struct newcomer *c, const struct fsm_store *old, const struct store_register_req *req)
+{
+    const struct meta_store *h = store_find_health(s, old->store);
+
+    c->held = h ? h->used : 0;
+    c->elsewhere = !is_text(old->endpoint, req->endpoint);
+    c->system_disk = moves_to_system_disk(s, old, req);
 }
 
 /* Returns the reason why the newcomer has to wait (enum store_wait), or 0. */
 static uint32_t judge(struct meta_server *s, struct newcomer *c, const struct fsm_store *old,
                       const struct store_register_req *req)
 {
-    const struct meta_store *h = store_find_health(s, old->store);
-    uint64_t lacking = groups_lacking(s, old->store, true, c->since, &c->groups);
-
-    c->lacking = lacking;
-    c->fragments = lacking && others_lack_fragments(s) && !groups_lacking(s, old->store, false, c->since, NULL);
-    c->held = h ? h->used : 0;
+    c->lacking = groups_lacking(s, old->store, !c->granted, c->since, &c->groups);
+    c->blocked = c->lacking && !c->granted ? groups_lacking(s, old->store, false, c->since, NULL) : c->lacking;
+    if (c->granted)
+        return c->blocked ? STORE_WAIT_COPIES : 0;
+    if (c->elsewhere)
+        return STORE_WAIT_ADDRESS;
+    if (c->system_disk)
+        return STORE_WAIT_SYSTEM_DISK;
     if (!c->groups && old->admin == STORE_DRAIN)
         return 0;
-    if (c->granted)
-        c->lacking = lacking = groups_lacking(s, old->store, false, c->since, NULL);
-    if (lacking)
+    if (c->lacking)
         return STORE_WAIT_COPIES;
-    if (c->granted)
-        return 0;
     if (!req->mounted && req->capacity != old->capacity)
         return STORE_WAIT_DISK;
     return !c->groups || placement_rebuilds(s, old) ? 0 : STORE_WAIT_REBUILD;
@@ -218,40 +238,43 @@ static void what_text(const struct newcomer *c, char out[TEXT_MAX])
     if (c->corrupt)
         snprintf(out, TEXT_MAX, "storage node %u cannot serve its %s, because the journal or the index in %s is corrupt or outdated; its "
                  "files are unchanged", c->node, held, c->dir);
+    else if (c->elsewhere)
+        snprintf(out, TEXT_MAX, "storage node %u is down, and a daemon at another address (%s) has started with its ID and an empty data "
+                 "directory; the node previously held %s", c->node, c->endpoint, held);
     else
         snprintf(out, TEXT_MAX, "storage node %u started with an empty data directory%s%s, but previously held %s", c->node,
                  c->dir[0] ? " " : "", c->dir, held);
 }
 
+static const char *first_check(const struct newcomer *c)
+{
+    if (c->corrupt)
+        return "check its disk, and restart the node if the error may have been temporary";
+    if (c->elsewhere)
+        return "if that daemon has the ID by mistake, stop it, and start the real node";
+    return "check that its disk is mounted; the node resumes automatically once it is";
+}
+
+/* Waiting may never end, as with a full or corrupt replica, so the command is named whenever it would be accepted. */
 static void cure_text(const struct newcomer *c, char out[TEXT_MAX])
 {
-    const char *mounted = "check that its disk is mounted; the node resumes automatically once it is";
+    const char *when = c->corrupt ? "Otherwise," : "If the disk is lost,";
+    char first[256] = "", meanwhile[256] = "";
 
-    if (c->fragments && c->wait == STORE_WAIT_COPIES) {
-        snprintf(out, TEXT_MAX, "bring its old disk back if you can, because other nodes may need it to rebuild their fragments. If the "
-                 "disk is lost, run `tercet node replace %u`, and then `tercet damaged` to list the files that have lost data", c->node);
+    if (c->blocked) {
+        snprintf(out, TEXT_MAX, "%s. Keep the old disk and its files: %llu %s groups have no quorum without them. Start the other storage "
+                 "nodes; if their disks are lost too, `tercet recover` shows how to continue", first_check(c),
+                 (unsigned long long)c->blocked, c->kinds);
         return;
     }
-    if (c->corrupt && c->wait == STORE_WAIT_COPIES) {
-        snprintf(out, TEXT_MAX, "keep its files: %llu %s groups have no quorum of complete replicas without them. Start the other "
-                 "storage nodes, and the node is rebuilt once they have caught up. If the error may have been temporary, restart it. If "
-                 "there are no other replicas, see `tercet recover`", (unsigned long long)c->lacking, c->kinds);
-        return;
-    }
-    if (c->corrupt)
-        mounted = "check its disk, and restart the node if the error may have been temporary";
-    switch (c->wait) {
-    case STORE_WAIT_COPIES:
-        snprintf(out, TEXT_MAX, "%s. Keep the old disk: %llu %s groups still need its data. Start the other storage nodes and wait "
-                 "until they have caught up", mounted, (unsigned long long)c->lacking, c->kinds);
-        return;
-    case STORE_WAIT_REBUILD:
-        snprintf(out, TEXT_MAX, "%s. Otherwise it is rebuilt after rebuild_after_ms, unless a node is in maintenance. If the disk is lost, "
-                 "start the rebuild now with `tercet node replace %u`", mounted, c->node);
-        return;
-    default:
-        snprintf(out, TEXT_MAX, "%s. If the disk is lost, run `tercet node replace %u`", mounted, c->node);
-    }
+    if (c->system_disk)
+        snprintf(first, sizeof first, " mount a new one at %s, which is on the system disk now, and", c->dir);
+    if (c->lacking)
+        snprintf(meanwhile, sizeof meanwhile, " Keep the old disk: the other nodes of %llu %s groups are catching up, full or have corrupt "
+                 "data, and may need it.", (unsigned long long)c->lacking, c->kinds);
+    else if (c->wait == STORE_WAIT_REBUILD)
+        snprintf(meanwhile, sizeof meanwhile, " It is rebuilt after rebuild_after_ms, unless a node is in maintenance.");
+    snprintf(out, TEXT_MAX, "%s.%s %s%s run `tercet node replace %u`", first_check(c), meanwhile, when, first, c->node);
 }
 
 static void refuse(struct meta_server *s, const struct request *q, uint32_t wait, const char *why)
@@ -275,7 +298,8 @@ bool replacement_waits(struct meta_server *s, const struct request *q)
 
     if (!req->empty || !old || fsm_store(s->fsm, req->store))
         return false;
-    c = newcomer_ask(s, req);
+    c = newcomer_ask(s, req, false);
+    describe(s, c, old, req);
     if (now - c->since < LOOK_NS) { /* Wait until the other nodes have been heard. */
         server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL);
         return true;
@@ -306,6 +330,17 @@ bool replacement_waits(struct meta_server *s, const struct request *q)
     return true;
 }
 
+void replacement_note_duplicate(struct meta_server *s, const struct store_register_req *req)
+{
+    const struct fsm_store *old = fsm_store_of_node(s->fsm, req->node);
+    struct newcomer *c = newcomer_ask(s, req, true);
+
+    c->wait = 0;
+    c->elsewhere = old && !is_text(old->endpoint, req->endpoint);
+    if (c->since == c->asked_at)
+        LOG_WARN("meta", "rejected a storage node whose ID is in use by a running node", "node=%u endpoint=%s", req->node, c->endpoint);
+}
+
 /* Returns whether the data directory is an outdated copy, which lacks writes that the node has acknowledged since. */
 static bool older(const struct fsm_store *st, const struct store_register_req *req)
 {
@@ -317,7 +352,7 @@ static void answer_gone(struct meta_server *s, const struct request *q)
     const struct store_register_req *req = q->msg;
     struct store_register_res res = {.start = req->start, .map_epoch = fsm_map_epoch(s->fsm),
                                      .cluster = fsm_genesis(s->fsm)->cluster, .rolled_back = true, .removed = true};
-    struct newcomer *c = newcomer_ask(s, req);
+    struct newcomer *c = newcomer_ask(s, req, false);
     uint64_t stuck;
     char why[TEXT_MAX];
 
@@ -377,23 +412,55 @@ bool replaced_node_returns(struct meta_server *s, const struct request *q)
 
 /* ---- the operator's approval ---- */
 
-int replacement_approve(struct meta_server *s, uint32_t node)
+/* Without an address in the request, a newcomer at the old one takes precedence. EXIST means that there are several others. */
+static int choose(struct meta_server *s, const struct node_admin_req *req, struct newcomer **ret)
 {
-    const struct fsm_store *old = fsm_store_of_node(s->fsm, node);
+    unsigned others = 0;
+
+    for (uint32_t i = 0; s->lead->newcomers && i < NEWCOMERS_MAX; i++) {
+        struct newcomer *c = &s->lead->newcomers[i];
+
+        if (c->node != req->node || !here(s, c) || !c->wait || (req->endpoint.n && !is_text(c->endpoint, req->endpoint)))
+            continue;
+        *ret = c;
+        if (!c->elsewhere)
+            return 0;
+        others++;
+    }
+    return others == 1 ? 0 : others ? -TC_E_EXIST : -TC_E_AGAIN;
+}
+
+static bool has_predecessor(struct meta_server *s, uint32_t node)
+{
+    uint32_t n;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+
+    for (uint32_t i = 0; i < n; i++) {
+        if (st[i].node == node && st[i].state == STORE_REPLACED)
+            return true;
+    }
+    return false;
+}
+
+int replacement_approve(struct meta_server *s, const struct node_admin_req *req)
+{
+    const struct fsm_store *old = fsm_store_of_node(s->fsm, req->node);
     struct newcomer *c = NULL;
+    int r;
 
     if (!old)
         return -TC_E_NOENT;
-    for (uint32_t i = 0; s->lead->newcomers && i < NEWCOMERS_MAX; i++) {
-        if (s->lead->newcomers[i].node == node && here(s, &s->lead->newcomers[i]))
-            c = &s->lead->newcomers[i];
-    }
-    if (!c)
-        return store_up(s, old->store) ? -TC_E_BUSY : -TC_E_AGAIN;
+    r = choose(s, req, &c);
+    if (r == -TC_E_AGAIN && store_up(s, old->store))
+        return has_predecessor(s, req->node) ? 0 : -TC_E_BUSY; /* The rebuild may have just begun by itself. */
+    if (r < 0)
+        return r;
+    if (c->system_disk && !req->system_disk)
+        return -TC_E_XDEV;
     if (groups_lacking(s, old->store, false, c->since, NULL))
         return -TC_E_QUORUM_LOST;
-    LOG_INFO("meta", "an administrator approved the replacement of a storage node", "node=%u store=%016llx", node,
-             (unsigned long long)old->store);
+    LOG_INFO("meta", "an administrator approved the replacement of a storage node", "node=%u store=%016llx endpoint=%s", req->node,
+             (unsigned long long)old->store, c->endpoint);
     c->granted = true;
     return 0;
 }
@@ -419,5 +486,30 @@ void replacement_problems(struct meta_server *s, struct meta_status *d)
         STATUS_SET(p, held, c->held);
         STATUS_SET(p, groups, c->groups);
         STATUS_SET(p, lacking, c->lacking);
+    }
+}
+
+/* A new disk at the old address is refused too, until the leader has missed the old node. */
+void replacement_duplicates(struct meta_server *s, struct meta_status *d)
+{
+    for (uint32_t i = 0; s->lead && s->lead->newcomers && i < NEWCOMERS_MAX; i++) {
+        const struct newcomer *c = &s->lead->newcomers[i];
+        const struct fsm_store *old = here(s, c) && c->duplicate && c->elsewhere ? fsm_store_of_node(s->fsm, c->node) : NULL;
+        struct status_problem *p;
+        char host[HOST_MAX_BYTES];
+        const char *port, *stop;
+
+        if (!old || !store_up(s, old->store))
+            continue;
+        if (endpoint_same_host(old->endpoint, c->endpoint) || endpoint_split(c->endpoint, host, &port) < 0)
+            stop = status_format(&d->pool, "stop the daemon at %s", c->endpoint);
+        else
+            stop = status_format(&d->pool, "run `systemctl disable --now tercet-storage@%u` on %s", c->node, host);
+        p = problem_add(d, PROBLEM_NODE_DUPLICATE, c->node, "a second daemon (%s) has the ID of storage node %u (%s), so its disk is not "
+                        "used", c->endpoint, c->node, old->endpoint);
+        p->cure = status_format(&d->pool, "%s, and give it an unused ID in its configuration. If a `tercet join` was interrupted there, "
+                                "run that again instead", stop);
+        STATUS_SET(p, endpoint, c->endpoint);
+        STATUS_SET(p, dir, c->dir);
     }
 }

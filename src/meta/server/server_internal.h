@@ -765,8 +765,11 @@ bool replacement_waits(struct meta_server *s, const struct request *q);
 /* STORE_REGISTER of a store that was removed or replaced: it was told so, or is taken back, and asks again. */
 bool replaced_node_returns(struct meta_server *s, const struct request *q);
 /* An operator lets the one that waits have the place of @node: 0, or the answer to STORE_REPLACE. */
-int replacement_approve(struct meta_server *s, uint32_t node);
+int replacement_approve(struct meta_server *s, const struct node_admin_req *req);
+/* Remembers, for the status, that a daemon was refused because a running node has its ID. */
+void replacement_note_duplicate(struct meta_server *s, const struct store_register_req *req);
 void replacement_problems(struct meta_server *s, struct meta_status *d);
+void replacement_duplicates(struct meta_server *s, struct meta_status *d);
 
 /* ---- server_recovery.c ---- */
 void recovery_size(struct meta_server *s, uint64_t ino); /* begin 3.6 (a), if it is not under way */

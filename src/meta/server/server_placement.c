@@ -550,7 +550,7 @@ void node_admin(struct meta_server *s, const struct request *q)
         return;
     }
     if (req->admin == STORE_REPLACE) {
-        server_reply(s, q->peer, q->id, q->type, replacement_approve(s, req->node), NULL, NULL);
+        server_reply(s, q->peer, q->id, q->type, replacement_approve(s, req), NULL, NULL);
         return;
     }
     refusal = promises_judge_departure(s, req, promises, &entry);

@@ -159,8 +159,7 @@ void store_register(struct meta_server *s, const struct request *q)
         return;
     }
     if (place_taken(s, req)) {
-        LOG_WARN("meta", "rejected a storage node whose ID is in use by a running node", "node=%u endpoint=%.*s", req->node,
-                 (int)req->endpoint.n, req->endpoint.p);
+        replacement_note_duplicate(s, req);
         server_reply(s, q->peer, q->id, q->type, -TC_E_BUSY, NULL, NULL);
         return;
     }

@@ -54,6 +54,7 @@ void protection_status(struct meta_server *s, struct meta_status *d)
         if (st[i].state != STORE_REPLACED && store_up(s, st[i].store))
             check_node(d, st[i].node, store_find_health(s, st[i].store));
     }
+    replacement_duplicates(s, d);
     early_expiry_status(s, d);
     d->protection.problems = problems_from(&d->problems, first);
 }

@@ -523,7 +523,7 @@ static void send_register(struct storage_server *s)
     struct store_register_req req = {.store = s->id.store, .start = s->id.start + 1, .node = s->cfg.node,
                                      .endpoint = wire_str_of(s->advertise), .zone = wire_str_of(s->zone),
                                      .empty = s->empty, .run = s->run, .dir = wire_str_of(s->dir), .mounted = s->cfg.mounted,
-                                     .corrupt = s->standby != NULL};
+                                     .corrupt = s->standby != NULL, .system_disk = s->cfg.system_disk};
 
     chunk_store_stats(s->cs, &st);
     req.capacity = s->empty ? s->opened_on : st.total; /* not that of a disk that was mounted meanwhile */

@@ -1,0 +1,189 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tercet node replace NODE DIR: puts a storage node of this host on a new disk, on which it is rebuilt from the other replicas.
+ *
+ *   checks ──► stop the node, and change the configuration ──► start the node ──► approve it ──► wait until it is admitted
+ *
+ * The second step is needed only if the disk has another path. Nothing on the old disk is changed, and if the leader refuses the new one,
+ * the node returns to the old path.
+ */
+#include <inttypes.h>
+
+#include "admin/leader.h"
+#include "admin/node_admin.h"
+#include "cli/setup/setup.h"
+#include "common/config/config_value.h"
+#include "storage/server/identity.h"
+
+#define UNCHANGED "; nothing was changed"
+#define AWAIT_NS (60 * NS_PER_S)
+#define PATIENCE_NS (10 * NS_PER_S) /* for the leader to hear the other nodes, before its refusal is final */
+#define PROBE_MS 2000
+#define POLL_MS 200
+
+struct swap {
+    struct setup *s;
+    struct tool_members *members;
+    const struct config *config;
+    const struct config_node *node;
+    char dir[PATH_MAX];
+    bool moves; /* The new disk has another path than the old one. */
+    struct meta_status leader;
+};
+
+static bool is_new_dir(const struct swap *w, const char *path)
+{
+    char real[PATH_MAX];
+
+    return strcmp(path, w->dir) == 0 || (realpath(path, real) && strcmp(real, w->dir) == 0);
+}
+
+/* The daemon is asked, because an attempt to lock its directory could hang on the old disk. */
+static bool is_running(const struct swap *w)
+{
+    struct node_status own;
+    bool runs;
+
+    tool_node_status_of(w->s->f, w->node->endpoint, PROBE_MS, &own);
+    runs = own.present;
+    status_fini(&own);
+    return runs;
+}
+
+/* The node's entry in the leader's status, if the new directory is the one that the cluster uses. */
+static const struct status_node *admitted(struct swap *w)
+{
+    const struct status_node *n;
+    struct identity id;
+
+    status_fini(&w->leader);
+    n = leader_fetch(w->s->f, w->members, NULL, &w->leader) ? status_find_node(&w->leader, w->node->id) : NULL;
+    return n && identity_peek(vfs_posix(), w->dir, &id) == 0 && id.store == n->store ? n : NULL;
+}
+
+static bool is_being_rebuilt(const struct swap *w)
+{
+    STATUS_FOREACH(n, w->leader.stores) {
+        if (n->node == w->node->id && n->state == NODE_REPLACED)
+            return true;
+    }
+    return false;
+}
+
+static int check_disk(const struct swap *w)
+{
+    const struct cli *cli = w->s->cli;
+    struct identity id;
+    const int r = identity_peek(vfs_posix(), w->dir, &id);
+
+    for (const struct config_node *x = w->config->storages; x < w->config->storages + w->config->n_storages; x++) {
+        if (x != w->node && setup_endpoint_here(x->endpoint) && is_new_dir(w, x->data))
+            return cli_fail(cli, FAIL_REFUSED, "%s is the data directory of storage node %" PRIu32 UNCHANGED, cli_quote(w->dir), x->id);
+    }
+    if (r < 0 || id.start > 0)
+        return setup_disk_check(w->s, w->dir);
+    /* The directory has only the files of a daemon that has been waiting in it. */
+    if (!w->s->system_disk && setup_on_system_disk(w->dir))
+        return cli_fail(cli, FAIL_REFUSED, "%s is on the root filesystem" UNCHANGED ". Check that the new disk is mounted, or add "
+                        "--allow-system-disk to use it anyway", cli_quote(w->dir));
+    return setup_sandbox_check(w->s, w->dir);
+}
+
+/* The daemons rewrite the file too, so it is read again each time. */
+static int configure(const struct swap *w, const char *dir)
+{
+    const char *value = cli_keep(config_escape(dir));
+    int status = SETUP_AGAIN;
+
+    while (status == SETUP_AGAIN) {
+        char *was = config_text_read(w->s->conf), *text = config_text_set(tc_strdup(was ? was : ""), "storage", w->node->id, "data", value);
+        struct config *parsed = NULL;
+
+        status = setup_parse(w->s, text, &parsed);
+        if (status == 0 && (!config_storage(parsed, w->node->id) || strcmp(config_storage(parsed, w->node->id)->data, dir) != 0))
+            status = cli_fail(w->s->cli, FAIL_CONFIG, "cannot set `data` to %s in the section [storage.%" PRIu32 "] of %s", cli_quote(dir),
+                              w->node->id, cli_quote(w->s->conf));
+        status = status ? status : setup_write(w->s, w->s->conf, was, text);
+        config_free(parsed);
+        free(was);
+        free(text);
+    }
+    return status;
+}
+
+static int restart_in(const struct swap *w, const char *dir)
+{
+    int status = setup_halt(w->s, "storage", w->node->id), started;
+
+    if (status != 0)
+        return status;
+    if (is_running(w))
+        return cli_failed(w->s->cli, "cannot stop storage node %" PRIu32 ". Give the same --state and --no-systemd as for `tercet init` or "
+                          "`tercet join`. If you start the node in another way, set `data` in its section of %s and restart it",
+                          w->node->id, cli_quote(w->s->conf));
+    status = configure(w, dir);
+    started = setup_start(w->s, "storage", w->node->id);
+    return status ? status : started;
+}
+
+/* The leader refuses until it has missed the old node and heard the new one. */
+static int approve(struct swap *w)
+{
+    const uint64_t since = env_now(w->s->env);
+
+    while (!admitted(w)) {
+        struct node_admin_result said = node_admin_replace(w->s->f, w->members, w->node->id, w->node->endpoint, w->s->system_disk);
+        const uint64_t waited = env_now(w->s->env) - since;
+
+        cli_keep(said.text);
+        if (said.err == -TC_E_QUORUM_LOST && waited > PATIENCE_NS) {
+            if (w->moves && restart_in(w, w->node->data) == 0)
+                return cli_fail(w->s->cli, FAIL_REFUSED, "%s. The node uses %s again", said.text, cli_quote(w->node->data));
+            return cli_fail(w->s->cli, FAIL_REFUSED, "%s", said.text);
+        }
+        if (waited > AWAIT_NS)
+            return cli_fail(w->s->cli, FAIL_INCOMPLETE, "storage node %" PRIu32 " now uses %s, but has not been admitted to the cluster; "
+                            "check `tercet status`, and run this command again", w->node->id, cli_quote(w->dir));
+        (void)fiber_sleep_ms(w->s->f, POLL_MS);
+    }
+    return 0;
+}
+
+static int run(struct swap *w)
+{
+    const struct cli *cli = w->s->cli;
+    const bool in_use = admitted(w) != NULL;
+    const struct status_node *old = status_find_node(&w->leader, w->node->id);
+    int status;
+
+    if (!w->leader.present)
+        return cli_fail(cli, FAIL_NO_LEADER, "no metadata leader responds" UNCHANGED ". See `tercet status`");
+    if (!old)
+        return cli_fail(cli, FAIL_NOT_FOUND, "the cluster has no storage node %" PRIu32 UNCHANGED ". Add the disk with `tercet join`",
+                        w->node->id);
+    if (in_use && (w->moves || !is_being_rebuilt(w)))
+        return cli_fail(cli, FAIL_REFUSED, "%s holds the present data of storage node %" PRIu32 UNCHANGED ". Give the mount point of a "
+                        "new, empty disk", cli_quote(w->dir), w->node->id);
+    status = in_use ? 0 : check_disk(w);
+    if (status == 0 && w->moves && old->state == NODE_UP)
+        status = own_node_dispensable(w->s, w->node->id, "Keep its old disk");
+    if (status == 0 && w->moves)
+        status = restart_in(w, w->dir);
+    else if (status == 0 && !is_running(w))
+        status = setup_start(w->s, "storage", w->node->id);
+    return status ? status : approve(w);
+}
+
+int node_replace(struct context *c, struct setup *s, uint32_t node, const char *dir)
+{
+    struct swap w = {.s = s, .members = &c->members};
+    int status = own_node_find(c, s, node, &w.config, &w.node);
+
+    status = status ? status : setup_disk_resolve(s, dir, w.dir);
+    if (status != 0)
+        return status;
+    w.moves = !is_new_dir(&w, w.node->data);
+    status = run(&w);
+    status_fini(&w.leader);
+    return status;
+}

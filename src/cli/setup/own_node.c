@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The steps that the commands for a storage node of this host share (see setup.h). */
+#include <inttypes.h>
+
+#include "cli/setup/setup.h"
+
+int own_node_find(struct context *c, struct setup *s, uint32_t id, const struct config **ret_config, const struct config_node **ret_node)
+{
+    static struct config *config; /* It lasts until the process exits. */
+    char err[600];
+    int status = setup_begin(s, c);
+
+    if (status != 0)
+        return status;
+    if (config_load(s->conf, &config, err, sizeof err) < 0)
+        return cli_fail(s->cli, FAIL_CONFIG, "%s. Run this command on the node's own server", err);
+    for (uint32_t i = 0; i < config->n_metas; i++)
+        tool_members_learn(&c->members, config->metas[i].id, config->metas[i].endpoint);
+    *ret_config = config;
+    *ret_node = config_storage(config, id);
+    if (*ret_node && setup_endpoint_here((*ret_node)->endpoint))
+        return 0;
+    return cli_fail(s->cli, FAIL_NOT_FOUND, "storage node %" PRIu32 " is not on this host. Run this command on the server that "
+                    "`tercet node list` shows for it", id);
+}
+
+int own_node_dispensable(const struct setup *s, uint32_t id, const char *advice)
+{
+    const char *name = cli_keep(tc_asprintf("storage.%" PRIu32, id));
+
+    if (setup_tercet(s, (const char *[]){"ok-to-stop", "--timeout=10s", name, NULL}, true) == 0)
+        return 0;
+    return cli_fail(s->cli, FAIL_REFUSED, "files would be unavailable without storage node %" PRIu32 "; nothing was changed. `tercet "
+                    "ok-to-stop %s` gives the reason. %s", id, name, advice);
+}
