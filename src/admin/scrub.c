@@ -3,6 +3,7 @@
 #include "admin/scrub.h"
 
 #define MEMBER_SILENT_MS 2000
+#define RESTART_NS (30 * NS_PER_S)
 
 void scrub_servers_init(struct scrub_servers *s, struct storage_query *d, uint64_t node, bool members)
 {
@@ -33,10 +34,33 @@ void scrub_servers_fini(struct scrub_servers *s)
         status_fini(&s->reports[i]);
 }
 
+/* A metadata server restarts to quarantine a corrupt database, and so forgets that it has found one. */
+static void remember(struct scrub_servers *s, unsigned i)
+{
+    struct scrub_status *r = &s->reports[i];
+
+    if (!s->history[i].answered_at)
+        s->history[i].aside = r->aside;
+    s->history[i].answered_at = env_now(s->d->f->env);
+    if (!r->found && r->aside > s->history[i].aside) {
+        r->found = r->aside - s->history[i].aside;
+        json_object_set_new(r->json, "found", json_integer((json_int_t)r->found));
+    }
+}
+
 void scrub_servers_ask(struct scrub_servers *s, const struct scrub_req *req)
 {
     scrub_servers_fini(s);
     storage_query_scrub(s->d, s->endpoints, s->stores, s->n, req, DATA_TIMEOUT_MS, s->reports, s->statuses);
+    for (unsigned i = s->n_stores; i < s->n; i++) {
+        if (s->reports[i].present)
+            remember(s, i);
+    }
+}
+
+bool scrub_server_has_gone(const struct scrub_servers *s, unsigned i)
+{
+    return !s->reports[i].present && s->history[i].answered_at;
 }
 
 bool scrub_servers_busy(const struct scrub_servers *s)
@@ -45,6 +69,8 @@ bool scrub_servers_busy(const struct scrub_servers *s)
 
     for (unsigned i = 0; i < s->n; i++)
         any = any || s->reports[i].running || s->reports[i].damaged > s->reports[i].unrepaired;
+    for (unsigned i = s->n_stores; i < s->n; i++) /* After a restart, a server is `cleaning` until it has counted its quarantined files. */
+        any = any || s->reports[i].cleaning || (scrub_server_has_gone(s, i) && env_now(s->d->f->env) < s->history[i].answered_at + RESTART_NS);
     return any;
 }
 

@@ -17,6 +17,10 @@ struct scrub_servers {
     unsigned n, n_stores; /* the first `n_stores` are storage nodes, and the rest are metadata servers */
     struct scrub_status reports[SCRUB_SERVERS_MAX]; /* the latest ones; where one is not `present`, statuses[] has the error */
     int statuses[SCRUB_SERVERS_MAX];
+    struct {
+        uint64_t answered_at; /* 0: never */
+        uint64_t aside;       /* its quarantine directories in its first report */
+    } history[SCRUB_SERVERS_MAX];
 };
 
 /* Selects storage node @node, or all nodes if it is 0. With @members, it adds the metadata servers that the leader is hearing from. */
@@ -26,6 +30,8 @@ void scrub_servers_fini(struct scrub_servers *s);
 void scrub_servers_ask(struct scrub_servers *s, const struct scrub_req *req);
 /* Returns true if any server is still scrubbing, or repairing what it has found. */
 bool scrub_servers_busy(const struct scrub_servers *s);
+/* Whether the server at @i has answered earlier, but not the latest request. */
+bool scrub_server_has_gone(const struct scrub_servers *s, unsigned i);
 /* Returns a new document with the lists "stores" and "members", as `tercet scrub --json` prints it. */
 json_t *scrub_servers_json(const struct scrub_servers *s);
 

@@ -486,6 +486,7 @@ void raft_get_status(const struct raft *r, struct raft_status *ret)
         .transferring = r->role == RAFT_LEADER && r->transferring,
         .installing = r->snap.installing || r->snap.id != 0,
         .parted = raft_parted(r),
+        .disk_wait = r->save_n ? r->now - r->save_since : 0,
         .config_index = r->configs[r->n_configs - 1].index,
         .n_peers = raft_config_now(r)->n,
     };

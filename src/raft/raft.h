@@ -373,6 +373,7 @@ struct raft_status {
     bool installing;   /* a snapshot is being received */
     bool parted;       /* the leader's log lacks what is committed here: nothing of it is taken */
     uint64_t config_index;
+    uint64_t disk_wait; /* how long the oldest unfinished save has taken so far */
     uint32_t n_peers;
     struct raft_peer_status peers[RAFT_MEMBERS_MAX];
 };

@@ -129,7 +129,8 @@ const struct family clean_command = {
     .name = "clean",
     .brief = "list and delete quarantined corrupt files",
     .summary = "List the corrupt files that daemons have quarantined, or delete those of one storage node or metadata server.\n"
-               "Those of a storage node are deleted only if the other replicas are complete.",
+               "Those of a storage node are deleted only if the other replicas are complete. This also resets the\n"
+               "count of repaired blocks that `tercet status` reports for the node.",
     .examples = "tercet clean                            # list quarantined files\n"
                 "tercet clean node 2                     # delete those of storage node 2",
     .options = options,

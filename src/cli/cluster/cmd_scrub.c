@@ -45,14 +45,22 @@ static bool any_silent(const struct scrub *c)
 
 static void print_member(const struct scrub *c, unsigned i, const struct scrub_status *r, int status)
 {
-    char when[TIME_TEXT];
+    char when[TIME_TEXT], bytes[16];
 
-    if (!r->present)
-        printf("metadata server %" PRIu64 " is not responding: %s\n", c->s.nodes[i], tc_strerror(status));
+    if (!r->present) {
+        printf("metadata server %" PRIu64 " %s: %s\n", c->s.nodes[i], scrub_server_has_gone(&c->s, i)
+               ? "has stopped during the scrub, and may have found corruption" : "is not responding", tc_strerror(status));
+        return;
+    }
+    printf("metadata server %" PRIu64 ": %s; %" PRIu64 " corrupt file%s found%s", c->s.nodes[i], r->running ? "checking its files" : "idle",
+           r->found, plural(r->found), r->unrepaired ? ", and its database is NOT REPAIRED" : "");
+    if (r->found && !r->ended)
+        printf("; it has restarted to repair that\n");
     else
-        printf("metadata server %" PRIu64 ": %s; %" PRIu64 " corrupt file%s found since it started%s; last checked: %s\n", c->s.nodes[i],
-               r->running ? "checking its files" : "idle", r->found, plural(r->found),
-               r->unrepaired ? ", and its database is NOT REPAIRED" : "", format_time(r->ended, when));
+        printf("; last checked: %s\n", format_time(r->ended, when));
+    if (r->aside)
+        printf("  it has quarantined %s; check its disk, and then run `tercet clean member %" PRIu64 "`\n",
+               format_bytes(r->aside_bytes, bytes), c->s.nodes[i]);
 }
 
 static void print_store(const struct scrub *c, unsigned i, const struct scrub_status *r, int status)
@@ -80,7 +88,8 @@ static int print_all(const struct scrub *c)
     int status = 0;
 
     for (unsigned i = 0; i < s->n; i++) {
-        if ((i < s->n_stores && s->statuses[i] < 0) || s->reports[i].unrepaired || s->reports[i].unrepaired_fragments)
+        if ((i < s->n_stores && s->statuses[i] < 0) || scrub_server_has_gone(s, i) || s->reports[i].unrepaired ||
+            s->reports[i].unrepaired_fragments)
             status = 1;
     }
     if (c->d->json) {

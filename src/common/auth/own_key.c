@@ -2,6 +2,7 @@
 /* Implements own_key.h. The state is global, except in threads that have called own_key_thread_begin(). */
 #include "common/auth/own_key.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -22,6 +23,7 @@ struct own_key_state {
     struct stat seen; /* the file's attributes when it was last read */
     char refused[2 * PATH_MAX];
     char unread[PATH_MAX + 256]; /* why the key file could not be read, if permission was denied */
+    char unusable[PATH_MAX + 256];
 };
 
 static struct own_key_state of_process;
@@ -110,7 +112,7 @@ int own_key_open(const char *path, bool must, bool server, char *err, size_t err
 {
     int r;
 
-    own->path[0] = own->preferred[0] = own->refused[0] = own->unread[0] = '\0';
+    own->path[0] = own->preferred[0] = own->refused[0] = own->unread[0] = own->unusable[0] = '\0';
     own->server = server;
     own->version++;
     keyfile_wipe(&own->keys);
@@ -177,7 +179,6 @@ void own_key_inherit(const struct own_key_shared *k)
 
 void own_key_reload(void)
 {
-    char err[PATH_MAX + 256];
     struct keyfile k;
     struct stat st;
 
@@ -185,12 +186,22 @@ void own_key_reload(void)
         memcpy(own->path, own->preferred, sizeof own->path);
         own->preferred[0] = '\0';
     }
-    if (!own->path[0] || stat(own->path, &st) < 0 || same_file(&st, &own->seen))
+    if (!own->path[0])
         return;
-    if (load(&k, err, sizeof err) < 0) {
-        LOG_WARN("key", "the key file has changed but is invalid; keeping the previous key", "why=\"%s\"", err);
+    if (stat(own->path, &st) < 0) {
+        own->unusable[0] = '\0';
+        if (own->keys.n)
+            snprintf(own->unusable, sizeof own->unusable, "%s: %s", own->path, strerror(errno));
+        own->seen = (struct stat){0};
         return;
     }
+    if (same_file(&st, &own->seen))
+        return;
+    if (load(&k, own->unusable, sizeof own->unusable) < 0) {
+        LOG_WARN("key", "the key file has changed but is invalid; keeping the previous key", "why=\"%s\"", own->unusable);
+        return;
+    }
+    own->unusable[0] = '\0';
     if (!same_keys(&k, &own->keys)) {
         own->keys = k;
         own->version++;
@@ -199,6 +210,11 @@ void own_key_reload(void)
         LOG_INFO("key", "reloaded the key file", "file=%s", own->path);
     }
     keyfile_wipe(&k);
+}
+
+const char *own_key_unusable(void)
+{
+    return own->unusable[0] ? own->unusable : NULL;
 }
 
 /* The rule is applied to the file and not to the loaded key, because the daemons of one host share it. */

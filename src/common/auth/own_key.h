@@ -36,6 +36,8 @@ char *own_key_default_path(const char *config_path);
 const struct keyfile *own_key(void);
 /* Reloads the key file if it has changed. A different key increments own_key_version(). Blocking. */
 void own_key_reload(void);
+/* Why the key file, as own_key_reload() last found it, would not give this process a key at its next start; otherwise NULL. */
+const char *own_key_unusable(void);
 /* Replaces the file with @text if keyfile_step_check() allows it; own_key_reload() then loads it. Blocking. @why explains an error. */
 TC_MUST_CHECK int own_key_rotate(const char *text, char *why, size_t why_size);
 uint64_t own_key_version(void);

@@ -92,6 +92,7 @@ struct env_sender {
 struct env_secrets {
     uint32_t n, numbers[ENV_SECRETS_MAX];
     uint64_t fingerprints[ENV_SECRETS_MAX];
+    const char *unusable; /* why the daemon could not restart with that file as it is now, or NULL; valid until the step ends */
 };
 
 struct env_ops {

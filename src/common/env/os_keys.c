@@ -128,6 +128,7 @@ void os_keys_secrets(struct env *env, bool reload, struct env_secrets *ret)
 
     if (reload)
         os_env_look_key(env);
+    ret->unusable = own_key_unusable();
     for (; ret->n < k->n && k->lines[0].server; ret->n++) {
         ret->numbers[ret->n] = k->lines[ret->n].secret;
         ret->fingerprints[ret->n] = keyfile_fingerprint(&k->lines[ret->n]);

@@ -17,6 +17,7 @@ STATUS_ENUM(severity, SEVERITY_UNKNOWN, SEVERITIES)
 STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
 
 #define CURE_SERVER_DISK "free up space on the filesystem that holds its data directory, or move the directory to a larger disk"
+#define CURE_KEY_FILE "do not restart it. On its host, run `ssh HOST cat /etc/tercet/key | tercet key install --replace`"
 #define CURE_CLASS_RESUME "check your files, and run `tercet class resume`"
 #define CURE_WITHHELD \
     "on the servers that the data is to leave, add a disk, start the nodes that are down or remove those that will not return, and free " \
@@ -74,7 +75,10 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
       "run `tercet format` if this is a new cluster; a server whose disk was replaced is rebuilt by the leader automatically") \
     P(PROBLEM_SERVER_FAILED, "server_failed", META, WARNING, \
       "check its log; if its disk has failed, replace the disk and start the server with an empty data directory") \
-    P(PROBLEM_SERVER_QUARANTINE, "server_quarantine", META, INFO, NULL) \
+    P(PROBLEM_SERVER_DISK_HUNG, "server_disk_hung", META, WARNING, \
+      "check its disk and the kernel's log, and whether its filesystem is frozen; it resumes by itself once the disk responds") \
+    P(PROBLEM_SERVER_KEY_FILE, "server_key_file", META, WARNING, CURE_KEY_FILE) \
+    P(PROBLEM_SERVER_QUARANTINE, "server_quarantine", META, WARNING, NULL) \
     P(PROBLEM_SERVER_FULL, "server_full", META, WARNING, CURE_SERVER_DISK) \
     P(PROBLEM_SERVER_NEARLY_FULL, "server_nearly_full", META, WARNING, CURE_SERVER_DISK) \
     P(PROBLEM_SERVER_RESERVE_SPENT, "server_reserve_spent", META, WARNING, CURE_RESERVE) \
@@ -108,8 +112,11 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_NODE_LACKS_FRAGMENTS, "node_lacks_fragments", STORAGE, WARNING, \
       "start any storage nodes that are down, and check this node's disk and its free space; it retries automatically. If the " \
       "warning stays, restore or delete the files that `tercet damaged` lists") \
-    P(PROBLEM_NODE_QUARANTINE, "node_quarantine", STORAGE, INFO, \
+    P(PROBLEM_NODE_QUARANTINE, "node_quarantine", STORAGE, WARNING, \
       "check its disk; `tercet clean node N` deletes the files if the other replicas are complete") \
+    P(PROBLEM_NODE_REPAIRED, "node_repaired", STORAGE, WARNING, \
+      "check its disk, and replace it if the count keeps growing; `tercet clean node N` resets the count") \
+    P(PROBLEM_NODE_KEY_FILE, "node_key_file", STORAGE, WARNING, CURE_KEY_FILE) \
     P(PROBLEM_NODE_INDEX_GAPS, "node_index_gaps", STORAGE, WARNING, \
       "start any storage nodes that are down, and check its disk; the entries are restored once the other replicas respond") \
     P(PROBLEM_NODE_FULL, "node_full", STORAGE, ERROR, CURE_NODE_DISK) \
@@ -129,6 +136,7 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_NODE_OLD_VERSION, "node_old_version", STORAGE, INFO, \
       "upgrade or start it; older versions do not preserve data for snapshots") \
     /* Redundancy and capacity. */ \
+    P(PROBLEM_DATA_LOST, "data_lost", CLUSTER, ERROR, "`tercet damaged` lists the affected files and how to recover them") \
     P(PROBLEM_AT_RISK, "at_risk", CLUSTER, WARNING, NULL) \
     P(PROBLEM_TOO_FEW_NODES, "too_few_nodes", CLUSTER, ERROR, "start the storage nodes that are listed in the configuration") \
     P(PROBLEM_PGS_UNAVAILABLE, "pgs_unavailable", CLUSTER, ERROR, \
@@ -205,9 +213,13 @@ STATUS_ENUM(problem_code, PROBLEM_UNKNOWN, PROBLEM_CODES)
 #define STATUS_SUBJECT(F) F(ALWAYS, state, kind, subject_kind) F(OPTIONAL, u32, id) F(OPTIONAL, text, name)
 STATUS_DECLARE(status_subject, STATUS_SUBJECT)
 
+/* Names another problem of the same list. */
+#define STATUS_CAUSE(F) F(ALWAYS, state, code, problem_code) F(ALWAYS, object, subject, status_subject)
+STATUS_DECLARE(status_cause, STATUS_CAUSE)
+
 #define STATUS_PROBLEM(F) \
     F(ALWAYS, state, severity, severity) F(ALWAYS, text, what) F(ALWAYS, text, cure) \
-    F(ALWAYS, state, code, problem_code) F(ALWAYS, object, subject, status_subject) \
+    F(ALWAYS, state, code, problem_code) F(ALWAYS, object, subject, status_subject) F(OPTIONAL, object, cause, status_cause) \
     /* In the leader's `newcomers` and `unreachable`. */ \
     F(OPTIONAL, u32, node) F(OPTIONAL, text, endpoint) F(OPTIONAL, text, dir) F(OPTIONAL, u64, held) F(OPTIONAL, u64, groups) \
     F(OPTIONAL, u64, lacking) F(OPTIONAL, flag, reached) \

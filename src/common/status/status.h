@@ -86,7 +86,7 @@ STATUS_ENUM(node_flag, NODE_FLAG_UNKNOWN, NODE_FLAGS)
 
 #define STATUS_NODE_SCRUB(F) \
     F(ALWAYS, u64, found) F(ALWAYS, u64, repaired) F(ALWAYS, u64, unrepaired) F(ALWAYS, u64, scrubbed) F(ALWAYS, u64, permille) \
-    F(ALWAYS, u64, aside) F(ALWAYS, u64, aside_bytes)
+    F(ALWAYS, u64, aside) F(ALWAYS, u64, aside_bytes) F(OPTIONAL, u64, newly_repaired) F(OPTIONAL, u64, lost)
 STATUS_DECLARE(status_node_scrub, STATUS_NODE_SCRUB)
 
 #define STATUS_DRAIN(F) F(ALWAYS, u64, of) F(ALWAYS, u64, since_ms)
@@ -113,14 +113,15 @@ STATUS_DECLARE(status_node_disk, STATUS_NODE_DISK)
     F(OPTIONAL, list, disks, status_node_disk) F(OPTIONAL, text, kind) F(OPTIONAL, u64, holder_groups) \
     F(ALWAYS, state, admin, admin_state) F(ALWAYS, u64, pgs) F(ALWAYS, u64, leaving) F(ALWAYS, u64, coming) F(ALWAYS, u64, share) \
     F(OPTIONAL, object, drain, status_drain) F(ALWAYS, flag, reached) F(ALWAYS, u64, mute_to) F(OPTIONAL, u64, kept_chunks) \
-    F(OPTIONAL, u64, usable) F(OPTIONAL, flag, crowded) F(OPTIONAL, u64, fragment_bytes) F(OPTIONAL, hex, shared_device)
+    F(OPTIONAL, u64, usable) F(OPTIONAL, flag, crowded) F(OPTIONAL, u64, fragment_bytes) F(OPTIONAL, hex, shared_device) \
+    F(OPTIONAL, u64, lagging) /* If it is present, `lagging_groups` has all groups in which the node does not count. */
 STATUS_DECLARE(status_node, STATUS_NODE)
 
 /* ---- placement and capacity ---- */
 
 #define STATUS_PG_COUNTS(F) \
     F(ALWAYS, u64, total) F(ALWAYS, u64, healthy) F(ALWAYS, u64, degraded) F(ALWAYS, u64, moving) F(ALWAYS, u64, unavailable) \
-    F(OPTIONAL, u64, undersized) F(OPTIONAL, u64, incomplete) F(ALWAYS, u64, full)
+    F(OPTIONAL, u64, undersized) F(OPTIONAL, u64, incomplete) F(ALWAYS, u64, full) F(ALWAYS, u64, rebuilding)
 STATUS_DECLARE(status_pg_counts, STATUS_PG_COUNTS)
 
 #define STATUS_PG(F) F(ALWAYS, u32, pg) F(ALWAYS, u64, epoch) F(ALWAYS, texts, voters) F(ALWAYS, flag, moving)
@@ -137,6 +138,12 @@ STATUS_DECLARE(status_placement, STATUS_PLACEMENT)
 /* The nodes that hold the replicas of some placement groups, where 0 is a missing replica. */
 #define STATUS_REPLICAS(F) F(ALWAYS, numbers, nodes) F(ALWAYS, u32, w) F(ALWAYS, u32, r)
 STATUS_DECLARE(status_replicas, STATUS_REPLICAS)
+
+/* A placement or holder group in which the nodes of `lagging` do not count. A holder group's quorums are both k. */
+#define STATUS_LAGGING_GROUP(F) \
+    F(ALWAYS, object, current, status_replicas) F(OPTIONAL, object, next, status_replicas) F(ALWAYS, numbers, lagging) \
+    F(OPTIONAL, flag, holder)
+STATUS_DECLARE(status_lagging_group, STATUS_LAGGING_GROUP)
 
 /* A row of `replica_sets`. Unless its placement groups are moving, `next` has no nodes and its quorums are 0. */
 struct status_set {
@@ -339,7 +346,7 @@ STATUS_DECLARE(status_detection, STATUS_DETECTION)
     F(LEADER, list, stores, status_node) F(OPTIONAL, flag, stores_unheard) \
     F(LEADER, list, newcomers, status_problem) F(LEADER, list, unreachable, status_problem) \
     F(LEADER, raw, replica_sets) F(SERVING, object, placement, status_placement) F(LEADER, object, pgs, status_pg_counts) \
-    F(LEADER, object, replication, status_replication) \
+    F(LEADER, object, replication, status_replication) F(OPTIONAL, list, lagging_groups, status_lagging_group) \
     F(OPTIONAL, text, default_disks) F(OPTIONAL, list, layouts, status_layout) F(OPTIONAL, object, holder_groups, status_pg_counts) \
     F(OPTIONAL, object, holder_sets, status_holder_sets) F(OPTIONAL, flag, deletions_paused) \
     F(OPTIONAL, flag, class_commands) F(OPTIONAL, numbers, resume_awaits) \

@@ -1490,7 +1490,12 @@ WIRE_DECLARE(stall, STALL)
     F(u64s, empty_layouts, 84, false) /* the closed layouts in its map of which it has no fragment (PROTOCOL 23.2) */ \
     F(u64, handed_over, 85, false) /* the pause, by its epoch, in which it has handed over all former fragments (PROTOCOL 23.10) */ \
     F(u64, fragment_bytes, 86, false) /* the part of `used` that fragments take */ \
-    F(bin, migration, 87, false) /* a migration_report; only while the map has layouts */
+    F(bin, migration, 87, false) /* a migration_report; only while the map has layouts */ \
+    F(str, key_trouble, 88, false) /* why it could not restart with its key file */ \
+    F(u64, newly_repaired, 89, false) /* the part of `repaired` since the last SCRUB_CLEAN */ \
+    F(boolean, itemized, 90, false) /* Its replicas and fragments are complete, except in the groups of `lagging` (PROTOCOL 6.16). */ \
+    F(u64s, lagging, 91, false) \
+    F(u64, lost, 92, false) /* the part of `unrepaired` that no other replica can repair */
 WIRE_DECLARE(store_beat_req, STORE_BEAT_REQ)
 
 enum store_notes {

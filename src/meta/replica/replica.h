@@ -255,6 +255,7 @@ struct replica_status {
     uint64_t config_index; /* of the entry that the list of peers is from */
     uint64_t cluster, incarnation;
     uint64_t log_bytes;
+    uint64_t disk_wait; /* as in struct raft_status */
     uint64_t wrong_cluster; /* messages refused because they were of another cluster; 0: none of late */
     unsigned n_peers;
     struct replica_peer_status peers[REPLICA_PEERS_MAX];

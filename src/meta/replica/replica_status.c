@@ -142,6 +142,7 @@ void replica_get_status(const struct replica *r, struct replica_status *ret)
         .cluster = r->state.cluster,
         .incarnation = s.incarnation,
         .log_bytes = raft_log_bytes(r->core),
+        .disk_wait = s.disk_wait,
         .wrong_cluster = env_now(r->env) - r->wrong_cluster_at < WRONG_CLUSTER_TOLD ? r->wrong_cluster : 0,
         .n_peers = s.n_peers,
     };

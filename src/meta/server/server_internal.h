@@ -267,6 +267,12 @@ struct meta_store {
     uint64_t fenced_epoch;    /* No write of a session that is dead in this map can reach its disk any more. */
     uint64_t used_changed_at; /* env_now() */
     uint64_t found, repaired, unrepaired, scrubbed; /* damage, as its beats say */
+    uint64_t newly_repaired, lost;
+    uint64_t *lagging; /* the groups in which it does not count, in ascending order (server_lagging.h) */
+    uint32_t n_lagging;
+    bool itemized;
+    char *key_trouble;     /* as in its last heartbeat, or NULL */
+    uint64_t outgrown_at;  /* when it last asked to register with a version that is too old for the cluster */
     uint32_t scrub_permille, aside;
     uint32_t level; /* of its program */
     char version[BUILD_TEXT_SIZE], commit[BUILD_TEXT_SIZE]; /* likewise; empty if its heartbeats have none */

@@ -8,11 +8,14 @@
 #include <inttypes.h>
 #include <sodium.h>
 
+#include "common/base/text.h"
 #include "common/store/space_marks.h"
 #include "meta/replica/replica_probes.h"
 #include "meta/backup/server_history.h"
 #include "meta/status/server_activity.h"
 #include "meta/status/server_notify.h"
+
+#define DISK_HUNG_NS (2 * NS_PER_S) /* before the leader takes the server's silence for a network fault */
 
 #define STORE_BAD_CURE "back up the metadata now with `tercet meta dump FILE`, add metadata servers if possible, and check the disk"
 #define REPLACED_CURE "check its disk, and keep it running, because it still votes. Its database is replaced automatically once a " \
@@ -152,6 +155,33 @@ bool status_links(struct meta_server *s, struct status_pool *pool, const struct 
     return true;
 }
 
+/* Whether most voters have been heard lately, so that an election can succeed. */
+static bool hears_majority(struct meta_server *s, const struct replica_status *r)
+{
+    unsigned voters = 0, heard = 0;
+
+    for (const struct replica_peer_status *p = r->peers; p < r->peers + r->n_peers; p++) {
+        const uint64_t message_ms = p->message_at ? (env_now(s->env) - p->message_at) / NS_PER_MS : UINT64_MAX;
+
+        voters += p->voter;
+        heard += p->voter && (p->self || MIN(message_ms, replica_contact(s->replica, p->id, r->id).silent_ms) <= MEMBER_DOWN_MS);
+    }
+    return 2 * heard > voters;
+}
+
+static void add_host(struct meta_server *s, struct meta_status *d, const struct replica_status *r)
+{
+    struct env_secrets secrets;
+
+    if (r->disk_wait >= DISK_HUNG_NS)
+        problem_add(d, PROBLEM_SERVER_DISK_HUNG, d->id, "the disk of metadata server %u has not completed a write for %" PRIu64 " s", d->id,
+                    (uint64_t)(r->disk_wait / NS_PER_S));
+    env_secrets(s->env, false, &secrets);
+    if (secrets.unusable)
+        problem_add(d, PROBLEM_SERVER_KEY_FILE, d->id, "metadata server %u could not restart with its key file: %s", d->id,
+                    (char *)status_keep(&d->pool, text_to_utf8(secrets.unusable, strlen(secrets.unusable))));
+}
+
 static void add_problems(struct meta_server *s, struct meta_status *d, const struct replica_status *r)
 {
     struct status_problem *p;
@@ -165,6 +195,7 @@ static void add_problems(struct meta_server *s, struct meta_status *d, const str
                       : "check its disk and its log; the transfer is retried automatically";
     }
     add_damage(s, d, r);
+    add_host(s, d, r);
     if (r->outgrown) {
         p = problem_add(d, PROBLEM_SERVER_OLD_VERSION, d->id, "metadata server %u cannot participate: its version is too old for this "
                         "cluster", d->id);
@@ -183,6 +214,8 @@ static void add_problems(struct meta_server *s, struct meta_status *d, const str
                     "yet learned that it was added", d->id);
     if (!r->formatted) {
         problem_add(d, PROBLEM_SERVER_EMPTY, d->id, "metadata server %u is not formatted", d->id);
+    } else if (!r->leader && hears_majority(s, r)) {
+        problem_add(d, PROBLEM_NO_LEADER, 0, "metadata server %u has no leader, and is waiting for an election", d->id);
     } else if (!r->leader) {
         p = problem_add(d, PROBLEM_NO_QUORUM, 0, "metadata server %u has no leader: a majority of the metadata servers does not respond",
                         d->id);

@@ -9,6 +9,7 @@
 #include "meta/status/server_activity.h"
 
 #include "common/base/test_rules.h"
+#include "common/base/text.h"
 #include "common/base/work.h"
 #include "common/store/space_marks.h"
 #include "meta/jobs/job.h"
@@ -22,6 +23,7 @@
 #define RELIEVED_DIVISOR 16u
 #define BEAT_LATE_NS (2 * NS_PER_S) /* A heartbeat may have been sent before an acknowledgement that arrived up to this much earlier. */
 #define SPACE_SETTLES_NS (4 * NS_PER_S) /* for a storage node to merge its journal, delete files and measure its disk */
+#define KEY_TROUBLE_MAX 512u
 #define GC_TRIM_ROWS (WORK_BUDGET / WORK_ROW_UNITS) /* that one entry deletes from the queue */
 #define FIND_LEADER_MS 1600 /* besides the heartbeat interval: for a storage node to try two dead servers before the new leader */
 
@@ -59,6 +61,7 @@ static void health_free(struct meta_server *s, struct meta_store *h)
     rpc_link_close(h->link);
     free(h->ready);
     free(h->migration);
+    free(h->key_trouble);
     free(h);
 }
 
@@ -163,6 +166,8 @@ void store_register(struct meta_server *s, const struct request *q)
         server_reply(s, q->peer, q->id, q->type, -TC_E_BUSY, NULL, NULL);
         return;
     }
+    if (fsm_classes(s->fsm) && req->level < LEVEL_CLASSES && fsm_store(s->fsm, req->store)) /* The state machine will refuse it. */
+        health_get(s, req->store)->outgrown_at = env_now(s->env);
     if (replaced_node_returns(s, q) || replacement_waits(s, q))
         return;
     op = op_new(s, OP_MUTATION, q);
@@ -316,7 +321,10 @@ void store_beat(struct meta_server *s, const struct request *q)
         h->fenced_epoch = req->map_epoch;
     h->found = req->found;
     h->repaired = req->repaired;
+    h->newly_repaired = req->newly_repaired;
     h->unrepaired = req->unrepaired;
+    free(h->key_trouble);
+    h->key_trouble = req->key_trouble.n ? text_to_utf8(req->key_trouble.p, MIN(req->key_trouble.n, KEY_TROUBLE_MAX)) : NULL;
     h->scrubbed = req->scrubbed;
     h->scrub_permille = req->scrub_permille;
     h->aside = req->aside;

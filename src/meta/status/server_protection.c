@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The part `protection` of the leader's status: protections that have stopped, and that no other part reports. These are a rebuild that
- * waits for the sake of retained data, retention that has ended early, scrubs that do not complete, and reserved space that is missing.
+ * waits for the sake of retained data, retention that has ended early, scrubs that do not complete, reserved space that is missing,
+ * and nodes that could not restart or are not let in. Commands of earlier releases show this list too.
  */
 #include <inttypes.h>
 
 #include "common/base/timestamp.h"
 #include "common/wire/schedule.h"
 #include "meta/nodes/server_shortage.h"
+
+#define REPAIRS_TOLERATED 20u      /* as many blocks as may be unreadable in an hour */
+#define OUTGROWN_NS (5 * NS_PER_S) /* A node that is refused asks again several times a second. */
 
 static void check_paused(struct meta_server *s, struct meta_status *d)
 {
@@ -34,12 +38,31 @@ static void check_node(struct meta_status *d, uint32_t node, const struct meta_s
     if (h->notes & STORE_SCRUB_OVERDUE)
         problem_add(d, PROBLEM_SCRUB_OVERDUE, node, "corruption on storage node %" PRIu32 " may go unnoticed: it has not completed a scrub "
                     "since %s", node, format_time(h->scrubbed, when));
+    if (h->newly_repaired)
+        problem_add(d, PROBLEM_NODE_REPAIRED, node, "storage node %" PRIu32 " has repaired %" PRIu64 " corrupt block%s, which may be a sign "
+                    "of a failing disk", node, h->newly_repaired, plural(h->newly_repaired))
+            ->severity = h->newly_repaired > REPAIRS_TOLERATED ? SEVERITY_WARNING : SEVERITY_INFO;
+    if (h->key_trouble)
+        problem_add(d, PROBLEM_NODE_KEY_FILE, node, "storage node %" PRIu32 " could not restart with its key file: %s", node,
+                    h->key_trouble);
     if (h->notes & STORE_LACKS_FRAGMENTS)
         problem_add(d, PROBLEM_NODE_LACKS_FRAGMENTS, node, "some stripes have less redundancy: storage node %" PRIu32 " has corrupt or "
                     "missing fragments that it cannot rebuild yet", node);
     if ((h->notes & STORE_RESERVE_SPENT) && !(h->flags & STORE_FULL))
         problem_add(d, PROBLEM_NODE_RESERVE_SPENT, node, "storage node %" PRIu32 " may be unable to delete files if its disk fills up: it "
                     "cannot reserve space for that", node);
+}
+
+static void check_absent(struct meta_server *s, struct meta_status *d, uint32_t node, const struct meta_store *h)
+{
+    struct status_problem *p;
+
+    if (!h || !h->outgrown_at || env_now(s->env) - h->outgrown_at >= OUTGROWN_NS)
+        return;
+    p = problem_add(d, PROBLEM_NODE_OLD_VERSION, node, "storage node %" PRIu32 " is running, but its version is too old for this cluster",
+                    node);
+    p->severity = SEVERITY_WARNING;
+    p->cure = "upgrade it to the version that the metadata servers run";
 }
 
 void protection_status(struct meta_server *s, struct meta_status *d)
@@ -53,6 +76,8 @@ void protection_status(struct meta_server *s, struct meta_status *d)
     for (uint32_t i = 0; i < n; i++) {
         if (st[i].state != STORE_REPLACED && store_up(s, st[i].store))
             check_node(d, st[i].node, store_find_health(s, st[i].store));
+        else if (st[i].state != STORE_REPLACED)
+            check_absent(s, d, st[i].node, store_find_health(s, st[i].store));
     }
     replacement_duplicates(s, d);
     early_expiry_status(s, d);

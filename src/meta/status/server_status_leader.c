@@ -153,7 +153,8 @@ static void add_health(struct meta_server *s, const struct fsm_store *st, const 
     n->kept_chunks = h->kept_chunks;
     n->reached = h->reach.start == st->start && store_reached(h);
     n->scrub = (struct status_node_scrub){.found = h->found, .repaired = h->repaired, .unrepaired = h->unrepaired, .scrubbed = h->scrubbed,
-                                          .permille = h->scrub_permille, .aside = h->aside, .aside_bytes = h->aside_bytes};
+                                          .permille = h->scrub_permille, .aside = h->aside, .aside_bytes = h->aside_bytes,
+                                          .newly_repaired = h->newly_repaired};
     if (h->has_clock)
         n->time = clock_time_of(&h->clock);
     if (h->drain_of && st->admin == STORE_DRAIN)

@@ -60,10 +60,13 @@ static void load(struct scrub *c)
     n = b->len >= HEAD_BYTES ? (b->len - HEAD_BYTES) / 8 : 0;
     if (b->len >= HEAD_BYTES && get64(b->data) == SCRUB_VERSION && get64(b->data + 8) == c->s->id.store &&
         get64(b->data + 48) <= MIN(n, 65536u)) {
-        c->holder_group = get64(b->data + 48) < n ? get64(b->data + b->len - 8) : 0;
+        const uint64_t trailer = n - get64(b->data + 48); /* Release 0.4.0 writes at most its last word, and reads only that. */
+
         n = (uint32_t)get64(b->data + 48);
+        c->holder_group = trailer > 0 ? get64(b->data + b->len - 8) : 0;
         c->found = get64(b->data + 16);
         c->repaired = get64(b->data + 24);
+        c->reviewed = trailer > 1 ? get64(b->data + b->len - 16) : c->repaired;
         c->begun = get64(b->data + 32);
         c->ended = get64(b->data + 40);
         c->n_pgs = n;
@@ -97,7 +100,7 @@ static int save(struct fiber *f, void *scrub)
     uint8_t *p;
 
     ASSERT(!c->saving);
-    c->saving = buf_new(HEAD_BYTES + 8 * c->n_pgs + (c->holder_group ? 8 : 0));
+    c->saving = buf_new(HEAD_BYTES + 8 * c->n_pgs + 16);
     c->saving->len = c->saving->cap;
     totals(c, &found, &repaired);
     p = c->saving->data;
@@ -110,8 +113,8 @@ static int save(struct fiber *f, void *scrub)
     put64(p + 48, c->n_pgs);
     for (uint32_t i = 0; i < c->n_pgs; i++)
         put64(p + HEAD_BYTES + 8 * i, c->verified[i]);
-    if (c->holder_group)
-        put64(p + HEAD_BYTES + 8 * c->n_pgs, c->holder_group);
+    put64(p + HEAD_BYTES + 8 * c->n_pgs, c->reviewed);
+    put64(p + HEAD_BYTES + 8 * c->n_pgs + 8, c->holder_group);
     c->save_wanted = false;
     c->saved_at = env_now(c->s->env);
     run_job(f, c, &c->s->jobs, save_run);
@@ -654,6 +657,10 @@ void handle_scrub(struct request *q)
         break;
     case SCRUB_CLEAN:
         server_clean(s);
+        totals(c, &(uint64_t){0}, &c->reviewed);
+        c->save_wanted = true;
+        c->saved_at = 0;
+        leader_tell(s);
         break;
     default:
         break;
@@ -691,6 +698,7 @@ void scrub_beat(struct storage_server *s, struct store_beat_req *req)
     if (fragment_repair_totals(s).lacking)
         req->notes |= STORE_LACKS_FRAGMENTS;
     totals(c, &req->found, &req->repaired);
+    req->newly_repaired = req->repaired - MIN(req->repaired, c->reviewed);
     req->unrepaired = c->n_failed;
     req->scrubbed = c->ended;
     req->scrub_permille = scrub_permille(s);

@@ -42,6 +42,7 @@ struct scrub {
     bool save_wanted;
     uint64_t saved_at;
     uint64_t found, repaired;      /* totals of earlier lives */
+    uint64_t reviewed;             /* the total of repaired blocks when an operator last ran `tercet clean` */
     uint64_t begun, ended;         /* leader's time: of the pass last begun, of the last one that was completed */
     uint64_t *verified;            /* per placement group, leader's time */
     uint32_t n_pgs;

@@ -615,6 +615,7 @@ static void send_beat(struct storage_server *s)
     struct disk_report disks[DEVICE_DISKS_MAX];
     char stall[STEP_TEXT_SIZE];
     struct chunk_store_stats st;
+    struct env_secrets secrets;
     struct recovery_backlog backlog = recovery_backlog(s);
     struct store_beat_req req = {.store = s->id.store, .start = s->id.start, .map_epoch = s->map ? s->map->epoch : 0,
                                  .fenced_writes = s->fenced_writes,
@@ -665,6 +666,8 @@ static void send_beat(struct storage_server *s)
     req.aside = server_quarantined(s).n;
     req.aside_bytes = server_quarantined(s).bytes;
     clock_beat(s, &req);
+    env_secrets(s->env, false, &secrets);
+    req.key_trouble = wire_str_of(secrets.unusable ? secrets.unusable : "");
     req.ready.items = ready;
     req.ready.n = recovery_ready(s, ready, READY_MAX);
     beat_remember(s, &req);
