@@ -198,8 +198,12 @@ int class_machines_survived(const struct meta_status *leader, const char *name)
     if (leader->stores_unheard || !holder_sets_valid(leader))
         return -1;
     topology_init(&t, leader, NULL, UINT64_MAX);
-    for (struct daemon *d = t.daemons + t.n_servers; d < t.daemons + t.n_daemons; d++) /* These still have what they have stored. */
-        d->fault = d->node->state == NODE_UP && d->fault != fault_catching_up && !node_has_flag(d->node, NODE_DISK_ERROR) ? NULL : d->fault;
+    for (struct daemon *d = t.daemons + t.n_servers; d < t.daemons + t.n_daemons; d++) {
+        const bool lacks = daemon_weakness(d) == fault_catching_up || (d->lag && d->lacks_fragments);
+
+        /* The others still have what they have stored. */
+        d->fault = d->node->state == NODE_UP && !lacks && !node_has_flag(d->node, NODE_DISK_ERROR) ? NULL : daemon_weakness(d);
+    }
     for (const struct set *set = t.holders; set && set < t.holders + t.n_holders; set++) {
         const struct status_layout *l = set->layout;
 

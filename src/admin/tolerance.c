@@ -133,13 +133,13 @@ static void describe_cause(const struct topology *t, const struct critical *c, s
     bool moving = t->leader->pgs.moving > 0 || t->leader->replication.changing;
 
     for (const struct daemon *d = t->daemons; d < t->daemons + t->n_daemons; d++) {
-        if (d->fault && (d->node ? c->data && d->votes : c->metadata) && (!worst || worst->fault == fault_catching_up))
+        if (daemon_weakness(d) && (d->node ? c->data && d->votes : c->metadata) && (!worst || daemon_weakness(worst) == fault_catching_up))
             worst = d;
     }
     if (worst) {
-        append(v, "%s %u %s", daemon_kind(worst), worst->id, worst->fault);
+        append(v, "%s %u %s", daemon_kind(worst), worst->id, daemon_weakness(worst));
         v->node = worst->node ? worst->id : 0;
-        v->settling = worst->fault == fault_catching_up || t->leader->stores_unheard;
+        v->settling = daemon_weakness(worst) == fault_catching_up || t->leader->stores_unheard;
         v->action = v->settling ? "do not stop any machine until it has caught up" : "repair that first, and do not stop any other machine";
     } else if (c->divided) {
         struct weak_link link = topology_weakest_link(t, false);

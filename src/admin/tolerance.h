@@ -8,8 +8,8 @@
  * The functions are pure, and work on the leader's status.
  *
  * A machine is the host part of an endpoint, and all loopback addresses are the same machine. A daemon counts towards a quorum only if it
- * is known to work and to be up to date, so an answer errs on the side of caution. That includes a status with a field that is missing
- * or malformed, and a state that only a newer release knows.
+ * is known to work and to be up to date in that group, so an answer errs on the side of caution. That includes a status with a field that
+ * is missing or malformed, and a state that only a newer release knows. Data that is lost already counts against no daemon.
  *
  * @leader is not `present` if there is none. @answers, the replies of all metadata servers, is optional and only makes an answer stricter.
  */

@@ -55,8 +55,8 @@ static void explain_outage(const struct topology *t, struct stop_answer *answer)
         add_reason(answer, "%" PRIu64 " of %" PRIu64 " holder groups would be left with too few nodes to be read", o.holders,
                    t->leader->holder_groups.total);
     for (const struct daemon *d = t->daemons; d < t->daemons + t->n_daemons; d++) {
-        if (d->fault && !d->stopped && (d->node ? o.stops_data && d->votes : o.stops_metadata))
-            add_reason(answer, "%s %u (%s) %s", daemon_kind(d), d->id, d->machine, d->fault);
+        if (daemon_weakness(d) && !d->stopped && (d->node ? o.stops_data && d->votes : o.stops_metadata))
+            add_reason(answer, "%s %u (%s) %s", daemon_kind(d), d->id, d->machine, daemon_weakness(d));
         else if (d->lacks_fragments && !d->stopped && o.holders)
             add_reason(answer, "storage node %u (%s) %s", d->id, d->machine, fault_lacks_fragments);
     }
@@ -71,6 +71,7 @@ static void check_design(struct topology *t, struct stop_answer *answer)
     for (struct daemon *d = t->daemons; d < t->daemons + t->n_daemons; d++)
         d->fault = NULL;
     t->ignore_links = true;
+    t->n_lagging = 0;
     o = topology_outage(t);
     answer->permanent = v.level == TOLERANCE_NOT_REDUNDANT && (o.stops_metadata || o.stops_data);
     if (answer->permanent)
@@ -167,8 +168,10 @@ static const char *fault_of(struct topology *t, const struct daemon *d)
 {
     if (d->node && !d->votes && d->drained && d->node->state == NODE_UP)
         return NULL; /* Nothing depends on its disk. */
-    if (d->fault || d->lacks_fragments)
-        return d->fault ? d->fault : fault_lacks_fragments;
+    if (daemon_weakness(d) || d->lacks_fragments)
+        return daemon_weakness(d) ? daemon_weakness(d) : fault_lacks_fragments;
+    if (d->node && d->node->behind)
+        return fault_catching_up;
     if (!d->node)
         return weakens_election(t, d) ? "has not confirmed that it can reach the other metadata servers" : NULL;
     if (!t->leader->pgs.total)

@@ -88,6 +88,11 @@ static const char *node_gap(const struct meta_status *leader, const struct statu
     return NULL;
 }
 
+static bool is_valid(const struct status_lagging_group *g)
+{
+    return g->current.r && MAX(g->current.nodes.n, g->next.nodes.n) <= PG_VOTERS_MAX;
+}
+
 /* A state that is absent is unknown, and so counts as a fault. Neither that nor a figure whose absence is as cautious is checked here. */
 const char *topology_gap(const struct meta_status *leader)
 {
@@ -109,6 +114,8 @@ const char *topology_gap(const struct meta_status *leader)
         gap = gap ? gap : d->node ? node_gap(leader, d->node) : member_gap(leader, d->member);
     STATUS_FOREACH(set, leader->sets)
         in_sets += set->pgs;
+    STATUS_FOREACH(g, leader->lagging_groups)
+        gap = is_valid(g) ? gap : "lagging_groups";
     if (!gap && !holder_sets_valid(leader))
         return "holder_sets";
     return !gap && leader->has.replica_sets && in_sets != leader->pgs.total ? "replica_sets" : gap;
@@ -178,6 +185,13 @@ static const char *server_fault(const struct meta_status *leader, const struct s
     return !own && m->learner && !m->standby ? fault_catching_up : own; /* Such a learner is being rebuilt, and will vote again. */
 }
 
+static const char *backlog_of(const struct status_node *n)
+{
+    if (n->scrub.unrepaired > n->scrub.lost)
+        return "has corrupt chunks";
+    return n->behind ? fault_catching_up : NULL;
+}
+
 static const char *node_fault(const struct meta_status *leader, const struct status_node *n)
 {
     if (n->state == NODE_STATE_UNKNOWN || n->admin == ADMIN_STATE_UNKNOWN || node_has_flag(n, NODE_FLAG_UNKNOWN))
@@ -192,9 +206,7 @@ static const char *node_fault(const struct meta_status *leader, const struct sta
         return "reports disk errors";
     if (node_has_flag(n, NODE_FULL))
         return "is full";
-    if (n->scrub.unrepaired)
-        return "has corrupt chunks";
-    return n->behind ? fault_catching_up : NULL;
+    return n->has.lagging ? NULL : backlog_of(n);
 }
 
 /* A check that insists on fresh evidence does not count on a node before the leader has reached it. The status allows some seconds. */
@@ -247,9 +259,38 @@ static void read_holders(struct topology *t, const struct status_layout *layout,
             const uint32_t daemon = daemon_of(t, t->leader->holder_sets.nodes.items[from.members[i]]);
 
             to->quorum = layout->k;
-            to->daemons[to->n++] = daemon != NOBODY && t->daemons[daemon].lacks_fragments ? NOBODY : daemon;
+            to->daemons[to->n++] = daemon != NOBODY && t->daemons[daemon].lacks_fragments && !t->daemons[daemon].node->has.lagging
+                                       ? NOBODY : daemon;
             t->holder_missing = t->holder_missing || daemon == NOBODY;
         }
+    }
+}
+
+static void leave_out(struct replicas *set, uint32_t daemon)
+{
+    for (uint32_t i = 0; i < set->n; i++)
+        set->daemons[i] = set->daemons[i] == daemon ? NOBODY : set->daemons[i];
+}
+
+static void read_lagging(struct topology *t)
+{
+    t->lagging = tc_calloc(t->leader->lagging_groups.n + 1, sizeof *t->lagging);
+    STATUS_FOREACH(from, t->leader->lagging_groups) {
+        struct lagging_set *l = &t->lagging[t->n_lagging];
+
+        if (!is_valid(from))
+            continue;
+        t->n_lagging++;
+        l->holder = from->holder;
+        l->counted = l->whole = (struct set){.pgs = 1, .current = read_set(t, &from->current), .next = read_set(t, &from->next)};
+        STATUS_FOREACH(node, from->lagging) {
+            leave_out(&l->counted.current, daemon_of(t, *node));
+            leave_out(&l->counted.next, daemon_of(t, *node));
+        }
+    }
+    for (struct daemon *d = t->daemons + t->n_servers; d < t->daemons + t->n_daemons; d++) {
+        if (d->node->lagging)
+            d->lag = backlog_of(d->node) ? backlog_of(d->node) : d->lacks_fragments ? fault_lacks_fragments : fault_catching_up;
     }
 }
 
@@ -274,6 +315,7 @@ void topology_init(struct topology *t, const struct meta_status *leader, const s
         if (p->code == PROBLEM_NODE_LACKS_FRAGMENTS && daemon_of(t, p->subject.id) != NOBODY)
             t->daemons[daemon_of(t, p->subject.id)].lacks_fragments = true;
     }
+    read_lagging(t);
     STATUS_FOREACH(n, leader->stores)
         t->replaced += n->state == NODE_REPLACED && n->pgs + n->coming > n->holder_groups;
     for (size_t i = 0; i < MIN(leader->layouts.n, leader->holder_sets.tables.n); i++)
@@ -295,6 +337,7 @@ void topology_fini(struct topology *t)
     free(t->daemons);
     free(t->sets);
     free(t->holders);
+    free(t->lagging);
 }
 
 bool topology_on_one_machine(const struct topology *t, uint32_t first, uint32_t end)
@@ -421,6 +464,11 @@ static uint32_t worst_loss(const struct topology *t)
 }
 
 /* During a transition, a write needs a quorum of both sets. A holder group needs k of both, because it may switch at any moment. */
+static bool works(const struct topology *t, const struct set *set)
+{
+    return topology_has_quorum(t, &set->current) && topology_has_quorum(t, &set->next);
+}
+
 struct outage topology_outage(const struct topology *t)
 {
     struct outage o = {0};
@@ -433,12 +481,12 @@ struct outage topology_outage(const struct topology *t)
     o.stops_metadata = 2 * o.voters_left <= o.voters || o.divided;
     if (!t->sets && worst_loss(t) + t->quorum > t->n)
         o.pgs = t->leader->pgs.total;
-    for (size_t i = 0; t->sets && i < t->n_sets; i++) {
-        if (!topology_has_quorum(t, &t->sets[i].current) || !topology_has_quorum(t, &t->sets[i].next))
-            o.pgs += t->sets[i].pgs;
-    }
+    for (size_t i = 0; t->sets && i < t->n_sets; i++)
+        o.pgs += works(t, &t->sets[i]) ? 0 : t->sets[i].pgs;
     for (size_t i = 0; i < t->n_holders; i++)
-        o.holders += !topology_has_quorum(t, &t->holders[i].current) || !topology_has_quorum(t, &t->holders[i].next);
+        o.holders += !works(t, &t->holders[i]);
+    for (const struct lagging_set *l = t->lagging; l < t->lagging + t->n_lagging; l++)
+        *(l->holder ? &o.holders : &o.pgs) += works(t, &l->whole) && !works(t, &l->counted);
     o.stops_data = o.pgs || o.holders;
     return o;
 }

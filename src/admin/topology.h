@@ -14,12 +14,13 @@ struct daemon {
     const struct status_node *node;     /* of a storage node */
     const char *endpoint;
     const char *fault; /* why it does not count towards a quorum, or NULL */
+    const char *lag;   /* the same for some of its groups, which are in topology.lagging */
     uint32_t id;
     uint32_t first_on_machine; /* the index of a daemon */
     bool votes; /* it votes in Raft, or is in a placement or holder group */
     bool stopped;
     bool drained; /* or being drained */
-    bool lacks_fragments; /* It has failed to rebuild some, and so counts in no holder group. Its replicas still count. */
+    bool lacks_fragments; /* It has failed to rebuild some. Unless it says where, it counts in no holder group. */
     char machine[MACHINE_NAME_SIZE];
 };
 
@@ -41,6 +42,11 @@ struct topology {
     size_t n_sets;
     struct set *holders; /* one for each holder group, whose quorum is k */
     size_t n_holders;
+    struct lagging_set {
+        struct set whole, counted; /* with and without the members that lag */
+        bool holder;
+    } *lagging; /* These groups are in `sets` or `holders` too. */
+    size_t n_lagging;
     bool holder_missing; /* Some position of theirs has lost its node. */
     uint64_t heard_within_ms;
     bool ignore_links;
@@ -83,6 +89,11 @@ bool topology_receives(const struct topology *t, const struct daemon *to, const 
 struct weak_link topology_weakest_link(const struct topology *t, bool left);
 bool topology_first_of_zone(const struct topology *t, uint32_t i, bool among_lost);
 bool topology_on_one_machine(const struct topology *t, uint32_t first, uint32_t end);
+
+static inline const char *daemon_weakness(const struct daemon *d)
+{
+    return d->fault ? d->fault : d->lag;
+}
 
 static inline const char *daemon_kind(const struct daemon *d)
 {

@@ -158,6 +158,7 @@ meta_server_sources = files(
   'keys/server_keys_unapplied.c',
   'nodes/server_abandon.c',
   'nodes/server_capacity.c',
+  'nodes/server_lagging.c',
   'nodes/server_node_replacement.c',
   'nodes/server_plan_job.c',
   'nodes/server_reachability.c',

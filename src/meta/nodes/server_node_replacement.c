@@ -30,6 +30,7 @@
 #include <stdio.h>
 
 #include "common/env/resolver.h"
+#include "meta/nodes/server_lagging.h"
 
 #define NEWCOMERS_MAX 64u
 #define GONE_NS (5 * NS_PER_S)     /* A newcomer retries several times a second. */
@@ -54,17 +55,17 @@ struct newcomer {
 /* ---- whether the placement groups can do without a node ---- */
 
 /*
- * Returns whether the replicas on @store are readable and, with @whole, have no known gaps. The node must have been heard after @since,
+ * Returns whether the member @store of @group is readable and, with @whole, has no known gaps. The node must have been heard after @since,
  * because one that lost power together with the old node still counts as up for a moment.
  */
-static bool copy_good(struct meta_server *s, uint64_t store, bool whole, uint64_t since)
+static bool copy_good(struct meta_server *s, uint64_t store, uint64_t group, bool whole, uint64_t since)
 {
     const struct fsm_store *st = fsm_store(s->fsm, store);
     const struct meta_store *h = store_find_health(s, store);
 
     if (!st || st->state == STORE_REPLACED || !h || h->heard_at < since || !store_up(s, store))
         return false;
-    return !whole || (h->behind == 0 && h->unrepaired == 0 && !(h->flags & STORE_DISK_ERROR));
+    return !whole || (store_is_complete_in(h, group) && !(h->flags & STORE_DISK_ERROR));
 }
 
 /* Counts the groups of @store whose other replicas do not form a read quorum. */
@@ -77,10 +78,8 @@ static uint64_t groups_lacking(struct meta_server *s, uint64_t store, bool whole
         uint32_t others = 0;
         bool of_it = map_is_c1(pg, store);
 
-        for (unsigned v = 0; of_it && v < pg->n; v++) {
-            if (pg->voters[v] != store && copy_good(s, pg->voters[v], whole, since))
-                others += !(whole && it.layout && (store_find_health(s, pg->voters[v])->notes & STORE_LACKS_FRAGMENTS));
-        }
+        for (unsigned v = 0; of_it && v < pg->n; v++)
+            others += pg->voters[v] != store && copy_good(s, pg->voters[v], it.id, whole, since);
         groups += of_it;
         lacking += of_it && others < pg->quorums.r;
     }
@@ -103,7 +102,8 @@ static uint64_t groups_stuck(struct meta_server *s, uint32_t node, bool whole, u
         uint32_t up = 0, displaced = 0;
 
         for (unsigned v = 0; v < pg->n; v++) {
-            const bool good = copy_good(s, pg->voters[v], whole, since);
+            /* A directory that has been away may have the intact copy of a block that is lost on the others. */
+            const bool good = copy_good(s, pg->voters[v], it.id, whole, since) && !(whole && store_find_health(s, pg->voters[v])->lost);
 
             up += good;
             displaced += !good && successor && pg->voters[v] == successor->store;

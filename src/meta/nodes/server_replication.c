@@ -239,7 +239,7 @@ static void status_obstacle(struct meta_server *s, struct meta_status *d)
         why = node_obstacle(s, &st[i]);
         if (!why && h->flags & (STORE_FULL | STORE_NEARLY_FULL))
             why = "is low on space";
-        if (!why && h->unrepaired)
+        if (!why && h->unrepaired && (h->behind || h->unrepaired > h->lost)) /* A lost block delays it only if it is unconfirmed. */
             why = "has corrupt chunks";
         if (!why)
             continue;

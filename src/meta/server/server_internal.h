@@ -41,6 +41,7 @@
 #include "common/base/build.h"
 #include "common/base/log.h"
 #include "common/fiber/fiber.h"
+#include "common/wire/lagging.h"
 #include "common/wire/devices.h"
 #include "common/wire/machine.h"
 #include "common/wire/map.h"
@@ -268,8 +269,7 @@ struct meta_store {
     uint64_t used_changed_at; /* env_now() */
     uint64_t found, repaired, unrepaired, scrubbed; /* damage, as its beats say */
     uint64_t newly_repaired, lost;
-    uint64_t *lagging; /* the groups in which it does not count, in ascending order (server_lagging.h) */
-    uint32_t n_lagging;
+    struct lagging lagging; /* If it is `itemized`, the node counts in all other groups (server_lagging.h). */
     bool itemized;
     char *key_trouble;     /* as in its last heartbeat, or NULL */
     uint64_t outgrown_at;  /* when it last asked to register with a version that is too old for the cluster */

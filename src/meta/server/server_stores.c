@@ -14,6 +14,7 @@
 #include "common/store/space_marks.h"
 #include "meta/jobs/job.h"
 #include "meta/server/server_backup.h"
+#include "meta/nodes/server_lagging.h"
 #include "meta/nodes/server_promises.h"
 #include "meta/nodes/server_shared_devices.h"
 #include "meta/nodes/server_shortage.h"
@@ -323,6 +324,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     h->repaired = req->repaired;
     h->newly_repaired = req->newly_repaired;
     h->unrepaired = req->unrepaired;
+    lagging_take_beat(h, req);
     free(h->key_trouble);
     h->key_trouble = req->key_trouble.n ? text_to_utf8(req->key_trouble.p, MIN(req->key_trouble.n, KEY_TROUBLE_MAX)) : NULL;
     h->scrubbed = req->scrubbed;

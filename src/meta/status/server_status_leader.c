@@ -17,6 +17,7 @@
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_backup.h"
 #include "meta/nodes/server_capacity.h"
+#include "meta/nodes/server_lagging.h"
 #include "meta/nodes/server_promises.h"
 #include "meta/nodes/server_replication.h"
 #include "meta/nodes/server_salvage.h"
@@ -154,7 +155,7 @@ static void add_health(struct meta_server *s, const struct fsm_store *st, const 
     n->reached = h->reach.start == st->start && store_reached(h);
     n->scrub = (struct status_node_scrub){.found = h->found, .repaired = h->repaired, .unrepaired = h->unrepaired, .scrubbed = h->scrubbed,
                                           .permille = h->scrub_permille, .aside = h->aside, .aside_bytes = h->aside_bytes,
-                                          .newly_repaired = h->newly_repaired};
+                                          .newly_repaired = h->newly_repaired, .lost = h->lost};
     if (h->has_clock)
         n->time = clock_time_of(&h->clock);
     if (h->drain_of && st->admin == STORE_DRAIN)
@@ -227,6 +228,7 @@ static void add_nodes(struct meta_server *s, struct meta_status *d)
         if (st[i].node == too_old)
             problem_add(d, PROBLEM_NODE_OLD_VERSION, too_old, "storage node %u runs an older version of Tercet, or is down", too_old);
     }
+    lagging_status(s, d);
     d->stores_unheard = s->lead && stores_unheard(s);
     if (s->lead)
         d->placement = (struct status_placement){.idle = s->lead->plan_idle, .waiting = s->lead->plan_waiting,

@@ -466,6 +466,23 @@ struct recovery_backlog recovery_backlog(const struct storage_server *s)
     return b;
 }
 
+/* A new replica accepts writes while it copies, and is not read before it is complete. */
+void recovery_list_lagging(const struct storage_server *s, struct lagging *to)
+{
+    const struct recovery *r = s->recovery;
+    const uint32_t n = r->n_want > r->n_drop || r->n_copying ? r->n_pgs : 0;
+
+    to->overflow = to->overflow || r->no_space_at || !r->n_pgs;
+    count_table_pass(n, 0);
+    for (uint32_t i = 0; i < n && !to->overflow; i++) {
+        const struct map_pg *pg = &s->map->pgs[i];
+
+        if (map_is_c1(pg, s->id.store) ? r->pgs[i].want != WORK_NONE && !r->pgs[i].routine
+                                       : map_is_voter(pg, s->id.store) && joined_has_leftovers(s, i))
+            lagging_add(to, i);
+    }
+}
+
 uint64_t recovery_behind(const struct storage_server *s)
 {
     const struct recovery *r = s->recovery;

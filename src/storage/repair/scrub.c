@@ -700,6 +700,7 @@ void scrub_beat(struct storage_server *s, struct store_beat_req *req)
     totals(c, &req->found, &req->repaired);
     req->newly_repaired = req->repaired - MIN(req->repaired, c->reviewed);
     req->unrepaired = c->n_failed;
+    req->lost = c->n_lost;
     req->scrubbed = c->ended;
     req->scrub_permille = scrub_permille(s);
 }

@@ -34,6 +34,8 @@ struct scrub {
     struct kv_node *waiting;  /* the patients without a running attempt, in the order in which they are due */
     uint64_t turns;           /* how often one has been put there */
     uint32_t n_healing, n_failed;
+    uint32_t n_lost;     /* of the failed patients */
+    uint32_t *undecided; /* for each placement group, its failed patients that are not lost; NULL before the first */
     bool checkpoint_wanted;    /* A repair has failed since the last checkpoint that was requested for that reason. */
     uint64_t checkpoint_after; /* The next one is not requested before this time. */
     /* kept on disk */

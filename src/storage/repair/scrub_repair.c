@@ -22,6 +22,7 @@
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
 #include "common/store/kv_tree.h"
+#include "common/wire/map_work.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/scrub_int.h"
 
@@ -48,6 +49,7 @@ struct patient {
     bool busy;   /* An attempt is running. */
     bool tried;  /* the first step is done */
     bool failed; /* and was not enough */
+    bool lost;   /* All replicas have answered since the last corruption, and none could repair it. A later outage does not undo that. */
     bool disturbed; /* More may have become corrupt since the leader was asked, so its answer proves nothing. */
     uint64_t delay;
     uint64_t place[2]; /* its key in c->waiting: when it is due, and its turn, both big-endian; all zero if it is not there */
@@ -91,6 +93,28 @@ static struct patient *first_waiting(const struct scrub *c)
     return p;
 }
 
+/* Adds @step to the totals that a failed patient counts in. */
+static void count_failure(const struct patient *p, int step)
+{
+    struct scrub *c = p->c;
+
+    if (!p->failed)
+        return;
+    if (!c->undecided)
+        c->undecided = tc_calloc(c->s->map->pg_count, sizeof(*c->undecided));
+    ASSERT(p->key.pg < c->s->map->pg_count);
+    c->n_failed += (uint32_t)step;
+    *(p->lost ? &c->n_lost : &c->undecided[p->key.pg]) += (uint32_t)step;
+    ASSERT(c->n_lost <= c->n_failed);
+}
+
+static void set_lost(struct patient *p, bool lost)
+{
+    count_failure(p, -1);
+    p->lost = lost;
+    count_failure(p, 1);
+}
+
 static void patient_free(struct patient *p)
 {
     struct patient_file *file = p->file;
@@ -99,7 +123,7 @@ static void patient_free(struct patient *p)
     heal_cancel(&p->heal);
     ASSERT(c->n_healing >= p->busy && c->n_failed >= p->failed);
     c->n_healing -= p->busy;
-    c->n_failed -= p->failed;
+    count_failure(p, -1);
     unschedule(p);
     HASH_DEL(c->patients, p);
     DL_DELETE(file->patients, p);
@@ -158,6 +182,7 @@ void patients_free(struct scrub *c)
 
     HASH_ITER(hh, c->patients, p, tmp)
         patient_free(p);
+    free(TAKE(c->undecided));
 }
 
 static void later(struct patient *p, bool failed)
@@ -170,7 +195,7 @@ static void later(struct patient *p, bool failed)
     p->busy = false;
     if (failed && !p->failed) {
         p->failed = true;
-        c->n_failed++;
+        count_failure(p, 1);
         c->checkpoint_wanted = true; /* The journal does not record corruption, so a crash would hide it until the next scrub. */
         if (p->heal.lost)
             LOG_ERR("storage", "a block is lost or unconfirmed; tercet damaged names the file", "ino=%llu index=%u",
@@ -199,6 +224,8 @@ static int heal(struct fiber *f, struct patient *p, bool idle, bool clean, bool 
     heal_start(&p->heal);
     r = fiber_await(f);
     p->tried = true;
+    if (r == 0)
+        set_lost(p, p->heal.lost);
     return r;
 }
 
@@ -404,8 +431,21 @@ void scrub_newly_damaged(struct storage_server *s, const struct chunk_key *key)
     if (p && !heal_is_recording(&p->heal)) {
         p->accepted_until = 0;
         p->heal.accepted = false;
+        set_lost(p, false);
     }
     scrub_damaged(s, key);
+}
+
+void scrub_list_lagging(const struct storage_server *s, struct lagging *to)
+{
+    const struct scrub *c = s->scrub;
+    const uint32_t n = c->n_failed > c->n_lost ? s->map->pg_count : 0;
+
+    count_table_pass(n, 0);
+    for (uint32_t i = 0; i < n && !to->overflow; i++) {
+        if (c->undecided[i])
+            lagging_add(to, i);
+    }
 }
 
 static void accept_chunk(struct storage_server *s, const struct chunk_id *id)

@@ -32,6 +32,7 @@
 
 #include "common/status/status.h"
 #include "common/store/aside.h"
+#include "common/wire/lagging.h"
 #include "common/wire/accept.h"
 #include "common/wire/damage.h"
 #include "common/wire/digests.h"
@@ -469,6 +470,8 @@ struct recovery_backlog {
     uint64_t groups, chunks;
 };
 struct recovery_backlog recovery_backlog(const struct storage_server *s);
+/* Adds the placement groups in which this node may lack writes, or cannot take any. */
+void recovery_list_lagging(const struct storage_server *s, struct lagging *to);
 /* Up to @max placement groups that this newcomer has complete. */
 uint32_t recovery_ready(struct storage_server *s, struct pg_ready *to, uint32_t max);
 /* Whether this node has just read the chunk from its disk for the group's last transition (PROTOCOL 6.12). */
@@ -488,6 +491,8 @@ void scrub_close(struct storage_server *s);
 void scrub_damaged(struct storage_server *s, const struct chunk_key *key);
 /* The same for corruption that was not known before. */
 void scrub_newly_damaged(struct storage_server *s, const struct chunk_key *key);
+/* Adds the placement groups with a corrupt chunk that is neither repaired nor known to be lost. */
+void scrub_list_lagging(const struct storage_server *s, struct lagging *to);
 void handle_accept_chunks(struct request *q);
 void scrub_beat(struct storage_server *s, struct store_beat_req *req);
 uint32_t scrub_permille(const struct storage_server *s);

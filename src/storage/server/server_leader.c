@@ -616,6 +616,7 @@ static void send_beat(struct storage_server *s)
     char stall[STEP_TEXT_SIZE];
     struct chunk_store_stats st;
     struct env_secrets secrets;
+    struct lagging lagging = {.overflow = is_cut_off(s) || chunk_store_gaps(s->cs)};
     struct recovery_backlog backlog = recovery_backlog(s);
     struct store_beat_req req = {.store = s->id.store, .start = s->id.start, .map_epoch = s->map ? s->map->epoch : 0,
                                  .fenced_writes = s->fenced_writes,
@@ -624,8 +625,13 @@ static void send_beat(struct storage_server *s)
                                  .behind_groups = backlog.groups, .machine = wire_str_of(s->cfg.machine ? s->cfg.machine : "")};
 
     /* The leader may hear a node that gets no replies. Nothing may rely on such a node, nor on one whose index has gaps. */
-    if ((is_cut_off(s) || chunk_store_gaps(s->cs)) && !req.behind)
+    if (lagging.overflow && !req.behind)
         req.behind = req.behind_groups = 1;
+    recovery_list_lagging(s, &lagging);
+    scrub_list_lagging(s, &lagging);
+    holder_list_lagging(s, &lagging);
+    req.itemized = !lagging.overflow;
+    req.lagging = (struct wire_u64s){lagging.groups, req.itemized ? lagging.n : 0};
     server_look(s);
     counts_tick(s);
     chunk_store_stats(s->cs, &st);

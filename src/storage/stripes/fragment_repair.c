@@ -147,6 +147,17 @@ struct fragment_totals fragment_repair_totals(const struct storage_server *s)
     return t;
 }
 
+void holder_list_lagging(const struct storage_server *s, struct lagging *to)
+{
+    const struct fragment_repair *r = s->stripes->repair;
+
+    count_table_pass(r->idle ? 0 : r->n, 0);
+    for (const struct membership *m = r->groups; !r->idle && m < r->groups + r->n && !to->overflow; m++) {
+        if ((m->in_c1 && !m->complete) || MAX(m->damaged, (uint32_t)m->noted) > (m->salvaged ? m->salvaged->n : 0))
+            lagging_add(to, m->group);
+    }
+}
+
 /* ---- the record ---- */
 
 /* Rows are lost only in a salvage, which precedes this. */

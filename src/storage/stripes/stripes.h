@@ -57,6 +57,8 @@ void finder_note_kept(struct storage_server *s, const struct chunk_key *key);
 /* fragment_repair.c */
 /* Whether this node is in C1 of @group, but may lack rows that it should have (PROTOCOL 23.8). */
 bool holder_has_gap(const struct storage_server *s, uint64_t group);
+/* Adds the holder groups in which it has a gap, or lacks a fragment of a stripe that is not salvaged. */
+void holder_list_lagging(const struct storage_server *s, struct lagging *to);
 /* Whether this node has found the stripe of its corrupt fragment beyond repair, and salvage_span() has held for it. */
 bool fragment_is_salvaged(const struct storage_server *s, const struct fragment_key *key);
 /* This node has a corrupt fragment or a placeholder in @group. */
