@@ -21,6 +21,7 @@ admin_lib = static_library('tc_admin', files(
   'node_admin.c',
   'replica_walk.c',
   'report.c',
+  'report_causes.c',
   'report_classes.c',
   'report_clocks.c',
   'report_devices.c',

@@ -29,6 +29,11 @@ void report_fini(struct report *r)
 
 /* ---- wording ---- */
 
+static const char *quoted(struct report *r, const char *name)
+{
+    return status_keep(&r->pool, text_quote(name, strlen(name)));
+}
+
 const char *report_host(const char *endpoint, char out[HOST_MAX_BYTES])
 {
     const char *port;
@@ -47,11 +52,11 @@ const char *report_ids(struct report *r, const struct status_numbers *ids, const
     return ids->n > IDS_NAMED ? report_text(r, "%s and %zu more", text, ids->n - IDS_NAMED) : text;
 }
 
-/* Whether the leader hears any daemon on @machine. */
-static bool machine_responds(const struct meta_status *leader, const char *machine)
+bool report_machine_responds(const struct meta_status *leader, const char *endpoint)
 {
-    char name[MACHINE_NAME_SIZE];
+    char machine[MACHINE_NAME_SIZE], name[MACHINE_NAME_SIZE];
 
+    tolerance_machine(endpoint, machine);
     STATUS_FOREACH(d, leader->daemons) {
         tolerance_machine(d->endpoint, name);
         if (strcmp(name, machine) == 0 && (d->node ? d->node->state == NODE_UP : tolerance_server_heard(leader, d->member)))
@@ -66,12 +71,45 @@ const char *report_look_at(struct report *r, const char *daemon, uint32_t id, co
     const char *lost = "";
 
     tolerance_machine(endpoint, machine);
-    if (r->leader->present && strcmp(machine, "localhost") != 0 && !machine_responds(r->leader, machine))
+    if (r->leader->present && strcmp(machine, "localhost") != 0 && !report_machine_responds(r->leader, endpoint))
         lost = report_text(r, ". If that server is permanently lost, run `tercet join HOST DIR... --replace=%s` on its replacement. If "
                            "only its address has changed, run `tercet set-address` on it", machine);
     return report_text(r, "on %s, check `systemctl status %s@%u` and `journalctl -u %s@%u -n 20`; without systemd, start it with `%s "
-                       "--config=%s --id=%u`%s", report_host(endpoint, host), daemon, id, daemon, id, daemon,
-                       r->m.config ? r->m.config->path : "FILE", id, lost);
+                       "%s--id=%u`%s", report_host(endpoint, host), daemon, id, daemon, id, daemon,
+                       r->m.config ? report_text(r, "--config=%s ", quoted(r, r->m.config->path)) : "", id, lost);
+}
+
+/* A metadata server that responds and whose key file is sound, or NULL. Commands on other hosts can be pointed at it. */
+static const char *sound_server(const struct report *r, const struct status_subject *but)
+{
+    const struct status_node *n = but->kind == SUBJECT_STORAGE ? status_find_node(r->leader, but->id) : NULL;
+    const char *found = NULL;
+
+    for (unsigned i = 0; i < r->s.n; i++) {
+        const struct meta_status *d = &r->s.servers[i];
+
+        if (d->present && d->formatted && !status_has_problem(&d->problems, PROBLEM_SERVER_KEY_FILE, d->id) &&
+            (!found || (n && endpoint_same_host(found, n->endpoint))))
+            found = r->m.endpoints[i];
+    }
+    return found;
+}
+
+/* The servers word their suggestions without knowing which of them responds to this host. */
+static void fill_in_hosts(struct report *r)
+{
+    for (struct status_problem *p = r->problems.items; p && p < r->problems.items + r->problems.n; p++) {
+        const char *endpoint = strstr(p->cure, "tercet join") || strstr(p->cure, "ssh HOST") ? sound_server(r, &p->subject) : NULL;
+        const char *port, *join;
+        char host[HOST_MAX_BYTES];
+
+        if (!endpoint || endpoint_split(endpoint, host, &port) < 0)
+            continue;
+        join = strtoul(port, NULL, 10) == CONFIG_PORT_META && !strchr(host, ':') ? host : endpoint + strlen("tcp://");
+        p->cure = problem_substitute(&r->pool, p->cure, "`tercet join`", "`tercet join HOST DIR`");
+        p->cure = problem_substitute(&r->pool, p->cure, "tercet join HOST", report_text(r, "tercet join %s", quoted(r, join)));
+        p->cure = problem_substitute(&r->pool, p->cure, "ssh HOST", report_text(r, "ssh %s", quoted(r, host)));
+    }
 }
 
 /* ---- checks ---- */
@@ -84,9 +122,53 @@ void report_relay(struct report *r, const struct status_problem_list *list)
             .code = p->code, .code_text = p->code_text, .subject = p->subject};
 }
 
-static const char *quoted(struct report *r, const char *name)
+/* The checks conclude these from the replies of all servers, each of which sees only a part. */
+static bool is_concluded(enum problem_code code)
 {
-    return status_keep(&r->pool, text_quote(name, strlen(name)));
+    static const enum problem_code codes[] = {
+        PROBLEM_NO_QUORUM,     PROBLEM_NO_LEADER,        PROBLEM_SERVER_DOWN,      PROBLEM_SERVER_EMPTY,     PROBLEM_SERVER_NEARLY_FULL,
+        PROBLEM_SERVER_LAGGING, PROBLEM_SERVER_REBUILDING, PROBLEM_NODE_DOWN,      PROBLEM_NODE_CATCHING_UP, PROBLEM_NODE_FULL,
+        PROBLEM_NODE_NEARLY_FULL, PROBLEM_PGS_UNAVAILABLE, PROBLEM_CLOCK_AHEAD,    PROBLEM_EXPIRY_DELAYED,
+    };
+
+    for (size_t i = 0; i < ARRAY_SIZE(codes); i++) {
+        if (codes[i] == code)
+            return true;
+    }
+    return false;
+}
+
+/* Returns the key under which @p is in a set of problems. */
+static const char *identity_of(struct report *r, const struct status_problem *p)
+{
+    return report_text(r, "%s %u %u %s", p->code ? problem_code_words[p->code] : p->code_text, p->subject.kind, p->subject.id,
+                       p->subject.name ? p->subject.name : "");
+}
+
+/*
+ * Adds whatever a server reports and the checks have not, so that no problem depends on this command knowing its code. Releases before
+ * 0.4.0 send no codes, so their problems cannot be told from those that were found already.
+ */
+static void relay_the_rest(struct report *r, bool of_cluster)
+{
+    json_t *known = json_object();
+
+    STATUS_FOREACH(p, r->problems)
+        json_object_set_new_nocheck(known, identity_of(r, p), json_true());
+    for (unsigned pass = 0; pass < 2; pass++) { /* A server knows more about itself than its leader does. */
+        for (const struct meta_status *d = r->s.servers; d < r->s.servers + r->s.n; d++) {
+            STATUS_FOREACH(p, d->problems) {
+                const bool own = p->subject.kind == SUBJECT_META && p->subject.id == d->id;
+                const bool wanted = pass == 0 ? own : d == r->leader && (of_cluster || p->subject.kind == SUBJECT_META);
+
+                if (!wanted || !p->has.code || is_concluded(p->code) || json_object_get(known, identity_of(r, p)))
+                    continue;
+                json_object_set_new_nocheck(known, identity_of(r, p), json_true());
+                report_relay(r, &(struct status_problem_list){(struct status_problem *)p, 1});
+            }
+        }
+    }
+    json_decref(known);
 }
 
 static void check_clients(struct report *r)
@@ -144,17 +226,26 @@ static void sort_problems(struct report *r)
     r->unhealthy = found.n && r->problems.items[0].severity > SEVERITY_INFO;
 }
 
+static void finish(struct report *r, bool of_cluster)
+{
+    relay_the_rest(r, of_cluster);
+    sort_problems(r);
+    fill_in_hosts(r);
+    report_find_causes(r);
+}
+
 void report_conclude_servers(struct report *r)
 {
     r->leader = tool_leader(&r->s);
     report_members(r);
-    sort_problems(r);
+    finish(r, false);
 }
 
 /* A leader that doubts its history takes no heartbeats, so what it says about the storage nodes means nothing. */
 void report_conclude(struct report *r)
 {
-    report_conclude_servers(r);
+    r->leader = tool_leader(&r->s);
+    report_members(r);
     r->tolerance = tolerance_of(r->leader, &r->s);
     if (r->leader->history == HISTORY_STATE_OUTDATED)
         problem_add(r, PROBLEM_METADATA_OUTDATED, 0, "the metadata is out of date: the storage nodes have seen later changes, as after a "
@@ -164,7 +255,7 @@ void report_conclude(struct report *r)
                     "with the storage nodes");
     else if (r->leader->present)
         check_cluster(r);
-    sort_problems(r);
+    finish(r, !r->leader->has.history);
 }
 
 /* ---- JSON ---- */

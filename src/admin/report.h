@@ -47,10 +47,18 @@ void report_relay(struct report *r, const struct status_problem_list *list);
 #define report_text(r, ...) status_format(&(r)->pool, __VA_ARGS__)
 /* Lists IDs as "1, 2, 3", with @before_last as the last separator. A long list ends with "and 20 more". */
 const char *report_ids(struct report *r, const struct status_numbers *ids, const char *before_last);
+/* Whether the leader hears any daemon on the host of @endpoint. */
+bool report_machine_responds(const struct meta_status *leader, const char *endpoint);
 /* What to do about a daemon that does not respond. */
 const char *report_look_at(struct report *r, const char *daemon, uint32_t id, const char *endpoint);
 /* Copies the host of @endpoint, or all of it if it is malformed, to @out, and returns that. */
 const char *report_host(const char *endpoint, char out[HOST_MAX_BYTES]);
+
+/* ---- report_causes.c ---- */
+
+/* Sets the `cause` of each problem that follows from another, which itself has none. */
+void report_find_causes(struct report *r);
+bool report_is_cause_of(const struct status_problem *cause, const struct status_problem *p);
 
 /* ---- report_headline.c ---- */
 
@@ -75,6 +83,8 @@ bool report_only_unreachable(const struct report *r, unsigned i);
 bool report_refused(const struct report *r);
 
 /* ---- report_storage.c, report_space.c, report_clocks.c ---- */
+
+#define CURE_AS_FOR_CLUSTER "add disks or delete files, as suggested for the cluster"
 
 void report_storage(struct report *r);
 /* Storage nodes that are registered at one address. It adds the problems, and returns a new list of them with `endpoint` and `nodes`. */

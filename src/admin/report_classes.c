@@ -8,7 +8,6 @@
 
 #define SUGGEST_FROM_PERCENT 50
 #define WARN_FROM_PERCENT 85 /* as for the cluster */
-#define CURE_DOWN "start or replace the storage nodes that are down"
 #define CURE_SPREAD "add disks or free up space on the servers that have the fewest fragments"
 
 struct class_stall class_stall_of(const struct status_class *c)
@@ -16,7 +15,7 @@ struct class_stall class_stall_of(const struct status_class *c)
     if (c->waits & STATUS_BIT(CLASS_WAIT_HOLDERS_FULL))
         return (struct class_stall){"its disks are full", CURE_CLASS_DISKS};
     if (c->waits & (STATUS_BIT(CLASS_WAIT_HOLDER_DOWN) | STATUS_BIT(CLASS_WAIT_NODE_DOWN)))
-        return (struct class_stall){"a storage node is down or missing", CURE_DOWN};
+        return (struct class_stall){"a storage node is down or missing", CURE_NODES_DOWN};
     if (c->waits & STATUS_BIT(CLASS_WAIT_CROWDED))
         return (struct class_stall){"it would survive fewer failures there than the class promises", CURE_SPREAD};
     if (c->waits & STATUS_BIT(CLASS_WAIT_TRANSITION))
@@ -66,7 +65,7 @@ static void check_promise(struct report *r, const struct status_layout *l, bool 
         p->cure = "no action is needed while its holder groups are moving; do not stop any machine until then";
     else
         p->cure = report_text(r, "%s" CURE_SPREAD "; or accept it with `tercet class edit %s --survive=%u`",
-                              down ? CURE_DOWN ", and " : "", l->name, survived);
+                              down ? CURE_NODES_DOWN ", and " : "", l->name, survived);
 }
 
 void report_classes(struct report *r)

@@ -54,7 +54,7 @@ char *report_headline(const struct report *r)
     if (!pgs->total)
         return tc_strdup("Data cannot be stored yet: the cluster is waiting for storage nodes");
     STATUS_FOREACH(n, r->leader->nodes)
-        catching_up = catching_up || n->behind;
+        catching_up = catching_up || node_may_lack_writes(n);
     down = daemons_down(r);
     if (pgs->unavailable && pgs->unavailable == pgs->undersized && !down && !holders->unavailable)
         line = tc_strdup("Data can be read, but writes are blocked: the cluster has too few storage nodes");
@@ -63,13 +63,15 @@ char *report_headline(const struct report *r)
                            down ? down : "too few storage nodes respond");
     else if (r->leader->unreadable_spans)
         line = tc_strdup("Some data is unavailable: stripes have lost too many fragments");
+    else if (r->problems.n && r->problems.items[0].code == PROBLEM_DATA_LOST)
+        line = tc_strdup("Some data is lost, and the rest is available");
     else if (pgs->full && !down)
         line = tc_strdup("Data can be read, but writes fail: disks are full");
     else if (r->problems.n && r->problems.items[0].severity == SEVERITY_ERROR)
         line = tc_strdup("Some reads or writes may fail: see the errors below");
     else if (r->leader->stores_unheard)
         line = tc_strdup("A new leader is still waiting to hear from some storage nodes");
-    else if (r->unhealthy && (down || pgs->degraded || catching_up))
+    else if (r->unhealthy && (down || pgs->degraded || pgs->rebuilding || catching_up))
         line = tc_asprintf("All data is available, but the cluster is degraded: %s", down ? down : "some replicas are not up to date");
     else if (holders->degraded)
         line = tc_strdup("All data is available, but the cluster is degraded: some stripes lack a fragment");
@@ -85,8 +87,12 @@ char *report_headline(const struct report *r)
 
 const char *report_verdict(const struct report *r)
 {
+    size_t causes = 0;
+
+    STATUS_FOREACH(p, r->problems)
+        causes += p->severity > SEVERITY_INFO && !p->cause.present;
     if (r->unhealthy)
-        return r->problems.n == 1 ? "1 PROBLEM" : "PROBLEMS";
+        return causes == 1 ? "1 PROBLEM" : "PROBLEMS";
     return r->tolerance.level == TOLERANCE_ONE_MACHINE ? "HEALTHY" : "NOT REDUNDANT";
 }
 

@@ -267,7 +267,7 @@ static void check_alone(struct report *r, unsigned voters)
 
     if (r->leader->present && voters == 1 && more)
         problem_add(r, PROBLEM_TOO_FEW_SERVERS, 0, "there is only one metadata server: if its disk fails, the whole filesystem is lost")
-            ->cure = "add two metadata servers: run `tercet meta add N` for each, and `tercet meta promote N` once it has caught up";
+            ->cure = "add two metadata servers: run `tercet join HOST` on each, or use `tercet meta add` and `tercet meta promote`";
     else if (voters == 2 && r->leader->members.n == 2 && r->leader->members_formatted != 2)
         problem_add(r, PROBLEM_TOO_FEW_SERVERS, 0, "there are only two metadata servers: if either fails, the filesystem is unavailable");
 }

@@ -32,8 +32,14 @@ void report_print_problems(const struct report *r)
     if (r->problems.n)
         putchar('\n');
     STATUS_FOREACH(p, r->problems) {
+        if (p->cause.present)
+            continue;
         print_line(labels[p->severity], "", p->what);
         print_line("", "-> ", p->cure);
+        STATUS_FOREACH(effect, r->problems) {
+            if (report_is_cause_of(p, effect))
+                print_line("", "also: ", effect->what);
+        }
     }
 }
 

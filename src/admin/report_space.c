@@ -109,7 +109,7 @@ static const char *node_action(struct report *r, const struct status_node *n)
         text = report_text(r, "Tercet can use only %s of this disk, so remove any other data from it, or add a disk of at least %s and run "
                            "`tercet node drain %u`", format_bytes(n->usable, size), disk_beside(r, n, n->usable + n->usable / 2), n->node);
     else if (r->leader->capacity.to_relieve.present)
-        text = "add disks or delete files, as suggested for the cluster";
+        text = CURE_AS_FOR_CLUSTER;
     else if (r->leader->trash.names && (r->leader->placement.idle || r->leader->placement.stuck))
         text = CURE_EMPTY_TRASH ", which otherwise gives way only to new writes, or add a disk with `tercet join`";
     else

@@ -8,6 +8,14 @@
 
 /* ---- one node ---- */
 
+static const char *replace_disk(struct report *r, const struct status_node *n)
+{
+    char host[HOST_MAX_BYTES];
+
+    return report_text(r, "mount a new one, and run `tercet node replace %u DIR` on %s with its mount point", n->node,
+                       report_host(n->endpoint, host));
+}
+
 /* A node that waits with an empty directory is running, and is reported separately. */
 static void check_down(struct report *r, const struct status_node *n)
 {
@@ -24,7 +32,7 @@ static void check_down(struct report *r, const struct status_node *n)
                     since);
     p->cure = report_look_at(r, "tercet-storage", n->node, n->endpoint);
     if (!node_has_flag(n, NODE_FAST_DEVICE_ERROR))
-        p->cure = report_text(r, "%s. If its disk has failed, mount a new one at the same path and start the node%s", p->cure, remove);
+        p->cure = report_text(r, "%s. If its disk has failed, %s%s", p->cure, replace_disk(r, n), remove);
 }
 
 /* Reports quarantined files, which occupy space that the node needs for its rebuild. */
@@ -43,8 +51,6 @@ static void check_aside(struct report *r, const struct status_node *n)
                               n->node);
     else
         p->cure = report_text(r, "the other replicas are complete, so run `tercet clean node %u` now, and check its disk", n->node);
-    if (node_has_flag(n, NODE_FULL) || node_has_flag(n, NODE_NEARLY_FULL))
-        p->severity = SEVERITY_WARNING;
 }
 
 /* Names the nodes that are down, or returns @otherwise if there are none. */
@@ -75,6 +81,8 @@ static void check_behind(struct report *r, const struct status_node *n)
     else /* older releases report only the sum */
         p = problem_add(r, PROBLEM_NODE_CATCHING_UP, n->node, "storage node %u (%s) is catching up: %" PRIu64 " placement groups and "
                         "chunks left to check", n->node, n->endpoint, n->behind);
+    if (!node_may_lack_writes(n))
+        p->severity = SEVERITY_INFO;
     if (node_has_flag(n, NODE_NEARLY_FULL))
         p->cure = "it may need more free space to finish";
     else if (r->leader->pgs.unavailable)
@@ -123,6 +131,8 @@ static void check_disk_error(struct report *r, const struct status_node *n)
     if (fast)
         p->cure = report_text(r, "replace the fast device, not the data disk: mount a new one, and run `tercet node fast %u DIR --rebuild` "
                               "on its server", n->node);
+    else
+        p->cure = report_text(r, "replace the disk: %s", replace_disk(r, n));
 }
 
 static void check_gaps(struct report *r, const struct status_node *n)
@@ -169,7 +179,7 @@ json_t *report_same_address(struct report *r)
 
     STATUS_FOREACH(n, r->leader->nodes) {
         struct status_numbers ids = {0};
-        const struct status_problem *p;
+        struct status_problem *p;
         json_t *nodes, *item;
 
         STATUS_FOREACH(other, r->leader->nodes) {
@@ -185,6 +195,10 @@ json_t *report_same_address(struct report *r)
             json_array_append_new(nodes, json_integer((json_int_t)*id));
         p = problem_add(r, PROBLEM_NODE_SAME_ADDRESS, n->node, "storage nodes %s are registered at the same address (%s), so only one of "
                         "them can be reached", report_ids(r, &ids, " and "), n->endpoint);
+        STATUS_FOREACH(id, ids) {
+            if (status_find_node(r->leader, *id)->state == NODE_DOWN)
+                p->cure = report_text(r, "%s; if node %" PRIu64 " is permanently lost, run `tercet node remove %" PRIu64 "`", p->cure, *id, *id);
+        }
         item = status_write(status_problem_schema(), p, STATUS_ALWAYS);
         json_object_update_new(item, json_pack("{s:s, s:o}", "endpoint", n->endpoint, "nodes", nodes));
         json_array_append_new(list, item);
@@ -215,6 +229,39 @@ static bool any_unrepaired(const struct meta_status *leader)
     return false;
 }
 
+/* Moves are routine, unless they restore redundancy. An older leader does not say which they are. */
+static void grade_moves(struct status_problem *p, const struct status_pg_counts *c)
+{
+    if (c->has.rebuilding && !c->rebuilding)
+        p->severity = SEVERITY_INFO;
+}
+
+static void check_lost(struct report *r)
+{
+    STATUS_FOREACH(n, r->leader->nodes) {
+        if (n->scrub.lost) {
+            problem_add(r, PROBLEM_DATA_LOST, 0, "parts of some files cannot be read, because no replica has them intact or can confirm "
+                        "that it is up to date");
+            return;
+        }
+    }
+}
+
+static void check_withheld(struct report *r)
+{
+    struct status_problem *p = problem_add(r, PROBLEM_MOVES_WITHHELD, 0, "%" PRIu64 " groups stay on storage nodes that are being drained "
+                                           "or have the wrong kind of disk, because they would survive fewer failures on the nodes that "
+                                           "can take them", r->leader->placement.withheld);
+
+    STATUS_FOREACH(n, r->leader->nodes) {
+        if (n->admin == ADMIN_DRAIN && n->pgs) {
+            p->cure = report_text(r, "%s. Otherwise run `tercet node drain %u --cancel`", p->cure, n->node);
+            return;
+        }
+    }
+    p->cure = report_text(r, "%s. Otherwise undo the change with `tercet node kind`", p->cure);
+}
+
 static void check_pgs(struct report *r, bool nodes_absent)
 {
     const struct meta_status *leader = r->leader;
@@ -242,7 +289,9 @@ static void check_pgs(struct report *r, bool nodes_absent)
             p->cure = "start or replace the storage nodes that are down before another one fails";
     }
     if (pgs->moving) {
-        p = problem_add(r, PROBLEM_PGS_MOVING, 0, "%" PRIu64 " placement groups are moving to other storage nodes", pgs->moving);
+        p = problem_add(r, PROBLEM_PGS_MOVING, 0, "%" PRIu64 " placement groups are moving to other storage nodes%s", pgs->moving,
+                        pgs->rebuilding ? report_text(r, ", and %" PRIu64 " lack a replica until then", pgs->rebuilding) : "");
+        grade_moves(p, pgs);
         if (leader->placement.stalled || leader->protection.paused)
             p->cure = "some of the new nodes are short of space; the copying completes once they have enough";
         else if (any_unrepaired(leader))
@@ -269,7 +318,7 @@ static void check_holders(struct report *r, bool nodes_absent)
             p->cure = add_disks;
     }
     if (c->moving)
-        problem_add(r, PROBLEM_HOLDERS_MOVING, 0, "%" PRIu64 " holder groups are moving to other storage nodes", c->moving);
+        grade_moves(problem_add(r, PROBLEM_HOLDERS_MOVING, 0, "%" PRIu64 " holder groups are moving to other storage nodes", c->moving), c);
 }
 
 void report_storage(struct report *r)
@@ -278,6 +327,7 @@ void report_storage(struct report *r)
     uint64_t newest = 0;
     bool absent = false;
 
+    check_lost(r);
     if (leader->refuses_new)
         problem_add(r, PROBLEM_METADATA_FULL, 0, "files, directories and links cannot be created: too many metadata servers have full "
                     "disks");
@@ -298,8 +348,7 @@ void report_storage(struct report *r)
     check_pgs(r, absent);
     check_holders(r, absent);
     if (leader->placement.withheld)
-        problem_add(r, PROBLEM_MOVES_WITHHELD, 0, "%" PRIu64 " groups stay on storage nodes that are being drained or have the wrong kind "
-                    "of disk, because they would survive fewer failures on the nodes that can take them", leader->placement.withheld);
+        check_withheld(r);
     if (leader->unclean)
         problem_add(r, PROBLEM_FILES_UNCLEAN, 0, "%" PRIu64 " files are unclean: a client disconnected while writing to them",
                     leader->unclean);

@@ -117,6 +117,7 @@ static void describe_holders(const struct topology *t, struct tolerance *v)
     v->settling = t->leader->holder_groups.moving > 0;
     if (v->settling) {
         append(v, "holder groups are being rebuilt or moved");
+        v->cause = PROBLEM_HOLDERS_MOVING;
         v->action = "do not stop any machine until that has finished";
         return;
     }
@@ -138,7 +139,7 @@ static void describe_cause(const struct topology *t, const struct critical *c, s
     }
     if (worst) {
         append(v, "%s %u %s", daemon_kind(worst), worst->id, daemon_weakness(worst));
-        v->node = worst->node ? worst->id : 0;
+        *(worst->node ? &v->node : &v->server) = worst->id;
         v->settling = daemon_weakness(worst) == fault_catching_up || t->leader->stores_unheard;
         v->action = v->settling ? "do not stop any machine until it has caught up" : "repair that first, and do not stop any other machine";
     } else if (c->divided) {
@@ -146,10 +147,12 @@ static void describe_cause(const struct topology *t, const struct critical *c, s
 
         append(v, "%s", link.text);
         v->settling = !link.down;
+        v->cause = PROBLEM_SERVER_LINK_DOWN;
         v->action = link.down ? "repair the network between them, and do not stop any machine until then"
                               : "this normally takes about a second; do not stop any machine until then";
     } else if (c->metadata && voters < 3) {
         append(v, "only %s", voters == 1 ? "one metadata server votes" : "two metadata servers vote");
+        v->cause = PROBLEM_TOO_FEW_SERVERS;
         v->action = "run `tercet join HOST` on servers that have no metadata server until there are three, or use `tercet meta add` and "
                     "`tercet meta promote`";
     } else if (c->metadata) {
@@ -163,6 +166,7 @@ static void describe_cause(const struct topology *t, const struct critical *c, s
     } else if (t->replaced || moving) {
         append(v, "replicas are being rebuilt or moved");
         v->settling = true;
+        v->cause = PROBLEM_PGS_MOVING;
         v->action = "do not stop any machine until that has finished";
     } else if (storage_machines(t) < t->n) {
         append(v, "some placement groups have several replicas on one machine");

@@ -31,7 +31,8 @@ struct tolerance {
     bool zone_at_risk; /* any one machine can fail, but not every zone of several machines; the text names it */
     char text[512];   /* for people: a clause without a full stop */
     const char *action; /* the suggested action, or "" */
-    uint32_t node;      /* the storage node that the text names as the cause, or 0 */
+    uint32_t node, server; /* the storage node or metadata server that the text names as the cause, or 0 */
+    enum problem_code cause; /* otherwise the problem that it names, if any */
 };
 
 struct tolerance tolerance_of(const struct meta_status *leader, const struct tool_status *answers);

@@ -62,6 +62,16 @@ static void explain_outage(const struct topology *t, struct stop_answer *answer)
     }
 }
 
+/* A daemon that would not come back has not been stopped for a while, but for good. */
+static void check_restart(const struct topology *t, const struct tool_status *answers, struct stop_answer *answer)
+{
+    for (const struct daemon *d = t->daemons; d < t->daemons + t->n_daemons; d++) {
+        if (d->stopped && (d->node ? status_has_problem(&t->leader->protection.problems, PROBLEM_NODE_KEY_FILE, d->id)
+                                   : status_has_problem(&tool_server(answers, d->id)->problems, PROBLEM_SERVER_KEY_FILE, d->id)))
+            add_reason(answer, "%s %u (%s) could not restart with its key file; see `tercet status`", daemon_kind(d), d->id, d->machine);
+    }
+}
+
 /* Checks whether the cluster was set up so that it needs the marked daemons even when all others are well. Clears the faults. */
 static void check_design(struct topology *t, struct stop_answer *answer)
 {
@@ -89,6 +99,7 @@ static bool can_stop(const struct tool_status *answers, const struct status_text
     STATUS_FOREACH(target, *targets)
         stop_target(&t, *target, answer);
     explain_outage(&t, answer);
+    check_restart(&t, answers, answer);
     check_design(&t, answer);
     topology_fini(&t);
     return !answer->reasons.n && !answer->unknown.n;

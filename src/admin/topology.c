@@ -166,6 +166,8 @@ const char *tolerance_own_fault(const struct meta_status *leader, const struct m
         return "reports a failure";
     if (own->full)
         return "has a full disk";
+    if (status_has_problem(&own->problems, PROBLEM_SERVER_DISK_HUNG, own->id))
+        return "has a disk that does not respond";
     return own->term > leader->term ? "is electing another leader" : NULL;
 }
 
@@ -174,7 +176,7 @@ static const char *server_fault(const struct meta_status *leader, const struct s
     const char *own = answers ? tolerance_own_fault(leader, tool_server(answers, m->id)) : NULL;
 
     if (!tolerance_server_heard(leader, m))
-        return "does not respond to the leader";
+        return own && tool_server(answers, m->id)->present ? own : "does not respond to the leader";
     if (m->full)
         return "has a full disk";
     if (m->state == MEMBER_STATE_UNKNOWN)

@@ -2,6 +2,8 @@
 /* Creates problems from the table of codes in problems.h. */
 #include "common/status/problems.h"
 
+#include <string.h>
+
 STATUS_ENUM_DEFINE(severity, SEVERITIES)
 STATUS_ENUM_DEFINE(subject_kind, SUBJECT_KINDS)
 STATUS_ENUM_DEFINE(problem_code, PROBLEM_CODES)
@@ -30,7 +32,29 @@ struct status_problem *problem_append(struct status_pool *pool, struct status_pr
 
     *p = problem_of_code(code, id);
     p->what = status_keep(pool, what);
+    if (id && strstr(p->cure, " N`"))
+        p->cure = problem_substitute(pool, p->cure, " N`", status_format(pool, " %u`", id));
     return p;
+}
+
+const char *problem_substitute(struct status_pool *pool, const char *text, const char *word, const char *value)
+{
+    for (const char *at = strstr(text, word); at; at = strstr(at, word)) {
+        const size_t before = (size_t)(at - text);
+
+        text = status_format(pool, "%.*s%s%s", (int)before, text, value, at + strlen(word));
+        at = text + before + strlen(value);
+    }
+    return text;
+}
+
+bool status_has_problem(const struct status_problem_list *list, enum problem_code code, uint32_t id)
+{
+    STATUS_FOREACH(p, *list) {
+        if (p->code == code && p->subject.id == id)
+            return true;
+    }
+    return false;
 }
 
 struct status_problem_list problems_from(const struct status_problem_list *list, size_t first)

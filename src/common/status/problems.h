@@ -17,6 +17,7 @@ STATUS_ENUM(severity, SEVERITY_UNKNOWN, SEVERITIES)
 STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
 
 #define CURE_SERVER_DISK "free up space on the filesystem that holds its data directory, or move the directory to a larger disk"
+#define CURE_NODES_DOWN "start or replace the storage nodes that are down"
 #define CURE_KEY_FILE "do not restart it. On its host, run `ssh HOST cat /etc/tercet/key | tercet key install --replace`"
 #define CURE_CLASS_RESUME "check your files, and run `tercet class resume`"
 #define CURE_WITHHELD \
@@ -28,7 +29,10 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
 #define CURE_OUTDATED "stop all metadata servers but one, leave the storage nodes running, and run `tercet recover` on the remaining one"
 #define CURE_SNAPSHOTS "`tercet snapshot list --all` shows them all, and `tercet snapshot policy` limits them"
 
-/* Each row has the code, the kind of its subject, and its usual severity and suggested action. NULL means that the action varies. */
+/*
+ * Each row has the code, the kind of its subject, and its usual severity and suggested action. NULL means that the action varies. An N at
+ * the end of a command becomes the subject's ID, and `tercet status` fills in HOST.
+ */
 #define PROBLEM_CODES(P) \
     /* The metadata cluster. */ \
     P(PROBLEM_AUTH_FAILED, "auth_failed", CLUSTER, ERROR, \
@@ -100,12 +104,10 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
       "on that host, check that the endpoint's name does not resolve to 127.0.0.1 or 127.0.1.1 in /etc/hosts, and that no firewall " \
       "blocks the port; until then, no new data is placed on the node") \
     P(PROBLEM_NODE_SAME_ADDRESS, "node_same_address", STORAGE, WARNING, \
-      "give each node its own endpoint in the configuration on every host, then start the one that is down; if it is permanently lost, " \
-      "run `tercet node remove N`") \
+      "give each node its own endpoint in the configuration on every host, then start the one that is down") \
     P(PROBLEM_NODE_EMPTY, "node_empty", STORAGE, WARNING, NULL) \
     P(PROBLEM_NODE_DUPLICATE, "node_duplicate", STORAGE, WARNING, NULL) \
-    P(PROBLEM_NODE_DISK_ERROR, "node_disk_error", STORAGE, WARNING, \
-      "replace the disk: stop the node, mount a new disk at the same path and start the node again") \
+    P(PROBLEM_NODE_DISK_ERROR, "node_disk_error", STORAGE, WARNING, "replace the disk") \
     P(PROBLEM_NODE_SMART_FAILING, "node_smart_failing", STORAGE, WARNING, NULL) \
     P(PROBLEM_NODE_CORRUPT, "node_corrupt", STORAGE, ERROR, \
       "start any storage nodes that are down; `tercet damaged` lists the affected files and how to recover them") \
@@ -147,11 +149,10 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
       "the missing replicas are rebuilt automatically once there is space for them") \
     P(PROBLEM_PGS_MOVING, "pgs_moving", CLUSTER, WARNING, "no action is needed; the data is copied in the background") \
     P(PROBLEM_HOLDERS_UNAVAILABLE, "holders_unavailable", CLUSTER, ERROR, "start the storage nodes that are down, and keep their disks") \
-    P(PROBLEM_HOLDERS_DEGRADED, "holders_degraded", CLUSTER, WARNING, "start or replace the storage nodes that are down") \
+    P(PROBLEM_HOLDERS_DEGRADED, "holders_degraded", CLUSTER, WARNING, CURE_NODES_DOWN) \
     P(PROBLEM_HOLDERS_MOVING, "holders_moving", CLUSTER, WARNING, "no action is needed; the data is copied in the background") \
     P(PROBLEM_CLASS_CROWDED, "class_crowded", CLUSTER, WARNING, NULL) \
-    P(PROBLEM_MOVES_WITHHELD, "moves_withheld", CLUSTER, WARNING, \
-      CURE_WITHHELD ". Otherwise undo the change with `tercet node drain N --cancel` or `tercet node kind`") \
+    P(PROBLEM_MOVES_WITHHELD, "moves_withheld", CLUSTER, WARNING, CURE_WITHHELD) \
     P(PROBLEM_REPLICAS_SPILLED, "replicas_spilled", CLUSTER, WARNING, \
       "start or replace the storage nodes that are down; the replicas then move back, and the space is freed") \
     P(PROBLEM_ZONES_MISSING, "zones_missing", CLUSTER, WARNING, \
@@ -236,5 +237,8 @@ struct status_problem problem_of_code(enum problem_code code, uint32_t id);
 #define problem_add(owner, code, id, ...) problem_append(&(owner)->pool, &(owner)->problems, code, id, tc_asprintf(__VA_ARGS__))
 struct status_problem *problem_append(struct status_pool *pool, struct status_problem_list *list, enum problem_code code, uint32_t id,
                                       char *what);
+/* Returns @text with each occurrence of @word replaced by @value. A changed text belongs to @pool. */
+const char *problem_substitute(struct status_pool *pool, const char *text, const char *word, const char *value);
+bool status_has_problem(const struct status_problem_list *list, enum problem_code code, uint32_t id);
 /* The problems of @list from index @first on, for a feature that also lists its own problems separately. */
 struct status_problem_list problems_from(const struct status_problem_list *list, size_t first);

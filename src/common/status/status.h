@@ -475,6 +475,12 @@ static inline struct status_survival survival_to_status(struct survival from)
     return (struct status_survival){.present = true, .zones = from.zones, .machines = from.machines, .disks = from.disks};
 }
 
+/* A node that is only receiving new replicas has a backlog too. */
+static inline bool node_may_lack_writes(const struct status_node *n)
+{
+    return n->behind && (!n->has.lagging || n->lagging);
+}
+
 static inline bool node_has_flag(const struct status_node *n, enum node_flag flag)
 {
     return n->flags & STATUS_BIT(flag);

@@ -21,7 +21,7 @@ const holdersDown = leader => nodesOf(leader).filter(s => s.state !== 'up' && re
 /** @param {Leader} leader */
 const shortOfReplicas = leader => Math.max(leader.pgs.degraded, ...holdersDown(leader).map(replicasOn));
 /** @param {Leader} leader */
-const nodesBehind = leader => nodesOf(leader).filter(s => s.state === 'up' && s.behind > 0).length;
+const nodesBehind = leader => nodesOf(leader).filter(s => s.state === 'up' && s.behind > 0 && s.lagging !== 0).length;
 /** @param {Leader} leader */
 const shortOfFragments = leader => leader.holder_groups?.degraded || nodesOf(leader).some(s => s.state !== 'up' && s.holder_groups) ||
   leader.protection?.problems.some(p => p.code === 'node_lacks_fragments');
@@ -63,7 +63,7 @@ function withoutLeader({members}) {
 function withLeader(status, leader) {
   const {pgs} = leader;
   /** @param {Problem['severity']} severity */
-  const count = severity => status.problems.filter(p => p.severity === severity).length;
+  const count = severity => status.problems.filter(p => p.severity === severity && !p.cause).length;
   const nodesDown = areDown(nodesOf(leader).filter(s => s.state !== 'up').length, 'storage node');
   const serversDown = areDown(status.members.filter(m => !m.answers && leader.members.some(o => o.id === m.id)).length,
     'metadata server');

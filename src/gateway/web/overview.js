@@ -12,12 +12,15 @@ import {bar, figure, h, icon, state, withCommands} from './ui.js';
 
 const ORDER = ['error', 'warning', 'info'], SEVERITY = {error: 'Error', warning: 'Warning', info: 'Note'};
 
-/** @param {Problem} p */
-function problem(p) {
+/** @param {Problem} p @param {Problem[]} all */
+function problem(p, all) {
+  const effects = all.filter(({cause: c}) => c?.code === p.code && JSON.stringify(c.subject) === JSON.stringify(p.subject));
   const node = p.subject.kind === 'storage' ? p.subject.id : undefined;
   return h('li', {class: `problem ${p.severity}`}, icon(p.severity),
     h('div', null, h('p', {class: 'what'}, h('span', {class: 'unseen'}, `${SEVERITY[p.severity]}: `), withCommands(sentence(p.what))),
-      h('p', {class: 'cure'}, withCommands(sentence(p.cure)))),
+      h('p', {class: 'cure'}, withCommands(sentence(p.cure))),
+      effects.length > 0 && h('ul', {class: 'effects soft', 'aria-label': 'Consequences'},
+        effects.map(e => h('li', null, withCommands(sentence(e.what)))))),
     node ? h('a', {class: 'button quiet', href: `#/servers/${node}`, 'aria-label': `Details of storage node ${node}`}, 'Details') : null);
 }
 
@@ -98,11 +101,12 @@ function activity() {
 /** @param {Cluster} cluster */
 export function overview({status, leader, error, health: {kind = '', title, detail, loading}}) {
   const problems = [...status?.problems || []].sort((a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity));
-  const urgent = problems.filter(p => p.severity !== 'info'), notes = problems.filter(p => p.severity === 'info');
+  const causes = problems.filter(p => !p.cause);
+  const urgent = causes.filter(p => p.severity !== 'info'), notes = causes.filter(p => p.severity === 'info');
   return [
     h('section', {class: `headline ${kind}${loading ? ' waiting' : ''}`}, icon(kind),
       h('div', null, h('h1', {role: 'status'}, title), detail && h('p', null, detail))),
-    urgent.length > 0 && h('ul', {class: 'problems panel', 'aria-label': 'Problems'}, urgent.map(problem)),
+    urgent.length > 0 && h('ul', {class: 'problems panel', 'aria-label': 'Problems'}, urgent.map(p => problem(p, problems))),
     leader && !error && damagedPanel(leader),
     progressPanel(leader),
     status && (error ? figures(null, 'Unknown') : figures(leader, 'Unknown without a leader')),
@@ -110,6 +114,6 @@ export function overview({status, leader, error, health: {kind = '', title, deta
     !error && activity(),
     status && !error && servers(status, leader),
     leader && !error && [backups(leader), publicPanel()],
-    notes.length > 0 && h('section', null, h('h2', null, 'Notes'), h('ul', {class: 'problems panel'}, notes.map(problem))),
+    notes.length > 0 && h('section', null, h('h2', null, 'Notes'), h('ul', {class: 'problems panel'}, notes.map(p => problem(p, problems)))),
   ];
 }

@@ -53,6 +53,7 @@ interface Status {
 }
 interface Problem {
   severity: 'error' | 'warning' | 'info', what: string, cure: string, code: string, subject: {kind: string, id?: number, name?: string},
+  cause?: Pick<Problem, 'code' | 'subject'>,
 }
 type MetaServer = {id: number, endpoint: string} & ({answers: true, status: Leader} | {answers: false, status?: undefined, error: string});
 
@@ -77,7 +78,7 @@ interface Mirror {name: string, directory: string, copied: number, lag_s: number
 interface StorageNode {
   node: number, store: string, endpoint: string, zone: string, state: string, admin: string, flags: string[], version?: string,
   build_commit?: string, capacity: number, free: number, used: number, silent_ms: number,
-  pgs: number, coming: number, holder_groups?: number, leaving: number, behind: number, behind_groups?: number,
+  pgs: number, coming: number, holder_groups?: number, leaving: number, behind: number, behind_groups?: number, lagging?: number,
   device?: string, fast_device?: string, smart?: string,
   disks?: {device: string, fast: boolean, smart?: string, model?: string, serial?: string}[],
   drain?: {of: number, since_ms: number}, seen?: {at_least: boolean, since_ms: number, failures: number},

@@ -230,6 +230,7 @@ void keys_status(struct meta_server *s, struct meta_status *d)
     struct wire_arena arena = {0};
     struct key_use *uses;
     size_t first = d->problems.n;
+    const char *renew[2] = {"NAME", "NAME"}; /* a retired key that no client uses, and one that some client does */
     uint32_t n;
 
     if (!current(s))
@@ -239,16 +240,21 @@ void keys_status(struct meta_server *s, struct meta_status *d)
         const struct key_info *k = rights_key(&r, u->key);
 
         name_add(!is_retired(s, u->secret) ? &old : u->client.n ? &mounts : &keys, u->client.n || !k ? u->client : k->name);
+        if (k && is_retired(s, u->secret))
+            renew[u->client.n > 0] = status_keep(&d->pool, text_quote(k->name.p, k->name.n));
     }
     if (mounts.n) {
         struct status_problem *p = name_clients(d, PROBLEM_KEY_RETIRED, &mounts, "clients are locked out, because the secret of their key "
                                                 "was retired");
 
         p->severity = SEVERITY_WARNING;
-        p->cure = "for each, run `tercet key renew NAME | ssh HOST tercet key install --replace`, or revoke the key if it is unused";
+        p->cure = status_format(&d->pool, "renew each key, as with `tercet key renew %s | ssh HOST tercet key install --replace`, where HOST "
+                                "is its client, or revoke the key if it is unused", renew[1]);
     }
     if (keys.n)
-        name_clients(d, PROBLEM_KEY_RETIRED, &keys, "client keys no longer work, because their secret was retired");
+        name_clients(d, PROBLEM_KEY_RETIRED, &keys, "client keys no longer work, because their secret was retired")
+            ->cure = status_format(&d->pool, "renew those that are still needed, as with `tercet key renew %s`, and revoke the others",
+                                   renew[0]);
     if (old.n)
         name_clients(d, PROBLEM_KEY_ROTATING, &old, "the cluster key is being rotated, and these clients still depend on the old secret")
             ->cure = "run `tercet key rotate`, which says how to renew their keys; do not delete the old secret before that";

@@ -81,6 +81,7 @@ static void count_group(const struct map_pg *g, const uint16_t *members, const b
         }
     }
     sum->total++;
+    sum->rebuilding += g->n_next && left < g->n && left >= g->quorums.r;
     if (left < g->quorums.r)
         sum->unavailable++;
     else if (g->n_next)

@@ -281,6 +281,7 @@ static void add_pgs(struct meta_server *s, struct meta_status *d, bool each)
         c->full += full && up - full < p->quorums.w;
         c->total++;
         c->undersized += p->n < p->quorums.w;
+        c->rebuilding += p->n_next && up < MIN(p->quorums.n, p->next_quorums.n) && up >= MAX(p->quorums.w, p->quorums.r);
         if ((unheard ? p->n : up) < MAX(p->quorums.w, p->quorums.r))
             c->unavailable++;
         else if (p->n_next)

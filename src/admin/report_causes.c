@@ -1,0 +1,166 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Finds the problems that are only consequences of another, so that one cause is shown as one entry (see report.h). A consequence stays in
+ * the list, because programs look for its code, but people are not shown its suggested action. A problem is therefore a consequence only if
+ * the action for its cause is the next thing to do, and if it is no more severe than that cause.
+ */
+#include <string.h>
+
+#include "admin/report.h"
+
+enum { CAUSES_MAX = 8, LOOKED_AT_MAX = 4096 }; /* The search is quadratic, and a longer list is beyond reading anyway. */
+
+#define NODE_FAILURES PROBLEM_NODE_DISK_ERROR, PROBLEM_NODE_EMPTY, PROBLEM_NODE_DOWN
+
+/* A code may have several rules, of which the first that applies decides. */
+static const struct rule {
+    enum problem_code effect;
+    bool same_subject;
+    enum problem_code causes[CAUSES_MAX];
+} rules[] = {
+    {PROBLEM_NODE_DOWN, true, {PROBLEM_NODE_DISK_ERROR, PROBLEM_NODE_OLD_VERSION}},
+    {PROBLEM_NODE_DISK_ERROR, true, {PROBLEM_NODE_EMPTY}},
+    {PROBLEM_NODE_SMART_FAILING, true, {NODE_FAILURES}},
+    {PROBLEM_NODE_REPAIRED, true, {NODE_FAILURES, PROBLEM_NODE_SMART_FAILING, PROBLEM_NODE_QUARANTINE}},
+    {PROBLEM_NODE_INDEX_GAPS, true, {NODE_FAILURES}},
+    {PROBLEM_NODE_QUARANTINE, true, {NODE_FAILURES}},
+    {PROBLEM_NODE_CATCHING_UP, true, {NODE_FAILURES, PROBLEM_NODE_INDEX_GAPS}},
+    {PROBLEM_NODE_CATCHING_UP, false, {PROBLEM_PGS_MOVING, PROBLEM_HOLDERS_MOVING}},
+    {PROBLEM_SERVER_LINK_DOWN, true, {PROBLEM_SERVER_DISK_HUNG, PROBLEM_SERVER_OLD_VERSION, PROBLEM_SERVER_FAILED, PROBLEM_SERVER_FULL}},
+    {PROBLEM_SERVER_LAGGING, true, {PROBLEM_SERVER_DISK_HUNG, PROBLEM_SERVER_FAILED, PROBLEM_SERVER_FULL, PROBLEM_SERVER_DOWN}},
+    {PROBLEM_SERVER_REBUILDING, true, {PROBLEM_SERVER_REBUILD_FAILED, PROBLEM_SERVER_FAILED, PROBLEM_SERVER_DOWN}},
+    {PROBLEM_SERVER_OLD_VERSION, true, {PROBLEM_SERVER_DOWN}},
+    {PROBLEM_PGS_DEGRADED, false, {NODE_FAILURES, PROBLEM_NODE_UNREACHABLE}},
+    {PROBLEM_PGS_MOVING, false, {NODE_FAILURES}},
+    {PROBLEM_PGS_INCOMPLETE, false, {PROBLEM_NODE_FULL}},
+    {PROBLEM_HOLDERS_DEGRADED, false, {NODE_FAILURES}},
+    {PROBLEM_HOLDERS_MOVING, false, {NODE_FAILURES, PROBLEM_PGS_MOVING}},
+    {PROBLEM_REPLICAS_SPILLED, false, {NODE_FAILURES}},
+    {PROBLEM_REPLICATION_BLOCKED, true, {NODE_FAILURES, PROBLEM_NODE_FULL, PROBLEM_NODE_NEARLY_FULL, PROBLEM_NODE_CORRUPT}},
+    {PROBLEM_BACKUP_STALE, false, {NODE_FAILURES, PROBLEM_NODE_FULL}},
+    {PROBLEM_LOG_STALE, false, {NODE_FAILURES, PROBLEM_NODE_FULL, PROBLEM_BACKUP_STALE}},
+};
+
+static bool same_subject(const struct status_subject *a, const struct status_subject *b)
+{
+    return a->kind == b->kind && a->id == b->id && strcmp(a->name ? a->name : "", b->name ? b->name : "") == 0;
+}
+
+bool report_is_cause_of(const struct status_problem *cause, const struct status_problem *p)
+{
+    return p->cause.present && !cause->cause.present && p->cause.code == cause->code && same_subject(&p->cause.subject, &cause->subject);
+}
+
+struct search {
+    const struct report *r;
+    const struct status_problem *first, *end;
+};
+
+/* The first problem with one of the @codes, which end with 0, that can be the cause of @p. With @about, it must have that subject. */
+static const struct status_problem *find(const struct search *s, const struct status_problem *p, const enum problem_code *codes,
+                                         const struct status_subject *about)
+{
+    for (size_t i = 0; i < CAUSES_MAX && codes[i]; i++) {
+        for (const struct status_problem *c = s->first; c < s->end && c->severity >= p->severity; c++) {
+            if (c != p && c->code == codes[i] && (!about || same_subject(&c->subject, about)))
+                return c;
+        }
+    }
+    return NULL;
+}
+
+#define CODES(...) ((const enum problem_code[CAUSES_MAX]){__VA_ARGS__})
+
+static const char *endpoint_of(const struct meta_status *leader, const struct status_problem *p)
+{
+    const struct status_member *m = p->subject.kind == SUBJECT_META ? status_find_member(&leader->members, p->subject.id) : NULL;
+    const struct status_node *n = p->subject.kind == SUBJECT_STORAGE ? status_find_node(leader, p->subject.id) : NULL;
+
+    return m ? m->endpoint : n ? n->endpoint : NULL;
+}
+
+static bool on_one_host(const struct meta_status *leader, const struct status_problem *a, const struct status_problem *b)
+{
+    const char *x = endpoint_of(leader, a), *y = endpoint_of(leader, b);
+
+    return x && y && endpoint_same_host(x, y);
+}
+
+/* The daemons of a host share its key file. */
+static const struct status_problem *first_with_key_file(const struct search *s, const struct status_problem *p)
+{
+    for (const struct status_problem *c = s->first; c < p; c++) {
+        if ((c->code == PROBLEM_SERVER_KEY_FILE || c->code == PROBLEM_NODE_KEY_FILE) && on_one_host(s->r->leader, c, p))
+            return c;
+    }
+    return NULL;
+}
+
+/* The daemons of a machine that has stopped are one problem, which is that of the first. */
+static const struct status_problem *first_on_silent_machine(const struct search *s, const struct status_problem *p)
+{
+    for (const struct status_problem *c = s->first; c < p; c++) {
+        if ((c->code == PROBLEM_SERVER_DOWN || c->code == PROBLEM_NODE_DOWN) && on_one_host(s->r->leader, c, p))
+            return report_machine_responds(s->r->leader, endpoint_of(s->r->leader, p)) ? NULL : c;
+    }
+    return NULL;
+}
+
+/* The verdict names the daemon that is to blame, if there is one. */
+static const struct status_problem *cause_of_risk(const struct search *s, const struct status_problem *p)
+{
+    const struct tolerance *t = &s->r->tolerance;
+    const struct status_subject server = {.kind = SUBJECT_META, .id = t->server};
+    const struct status_problem *c = NULL;
+
+    if (t->node) {
+        c = find(s, p, CODES(NODE_FAILURES, PROBLEM_NODE_UNREACHABLE, PROBLEM_NODE_FULL), &p->subject);
+        c = c ? c : find(s, p, CODES(PROBLEM_NODE_CORRUPT, PROBLEM_NODE_LACKS_FRAGMENTS, PROBLEM_NODE_CATCHING_UP), &p->subject);
+    }
+    if (t->server) {
+        c = find(s, p, CODES(PROBLEM_SERVER_DOWN, PROBLEM_SERVER_DISK_HUNG, PROBLEM_SERVER_FAILED, PROBLEM_SERVER_FULL,
+                             PROBLEM_SERVER_UNREACHABLE, PROBLEM_SERVER_UNRESOLVED, PROBLEM_SERVER_MISDIRECTED), &server);
+        c = c ? c : find(s, p, CODES(PROBLEM_SERVER_LINK_DOWN, PROBLEM_SERVER_REBUILDING, PROBLEM_SERVER_LAGGING), &server);
+    }
+    return c || !t->cause ? c : find(s, p, CODES(t->cause), NULL);
+}
+
+static const struct status_problem *direct_cause(const struct search *s, const struct status_problem *p)
+{
+    const struct status_node *n = p->subject.kind == SUBJECT_STORAGE ? status_find_node(s->r->leader, p->subject.id) : NULL;
+    const struct status_problem *c = NULL;
+
+    if (p->code == PROBLEM_AT_RISK)
+        return cause_of_risk(s, p);
+    if (p->code == PROBLEM_SERVER_KEY_FILE || p->code == PROBLEM_NODE_KEY_FILE)
+        return first_with_key_file(s, p);
+    if (p->code == PROBLEM_NODE_CORRUPT && n && n->scrub.lost == n->scrub.unrepaired)
+        return find(s, p, CODES(PROBLEM_DATA_LOST), NULL);
+    if (strncmp(p->cure, CURE_AS_FOR_CLUSTER, strlen(CURE_AS_FOR_CLUSTER)) == 0)
+        return find(s, p, CODES(PROBLEM_CLUSTER_FULL), NULL);
+    if (strcmp(p->cure, CURE_NODES_DOWN) == 0)
+        return find(s, p, CODES(NODE_FAILURES), NULL);
+    for (const struct rule *rule = rules; rule < rules + ARRAY_SIZE(rules) && !c; rule++)
+        c = rule->effect == p->code ? find(s, p, rule->causes, rule->same_subject ? &p->subject : NULL) : NULL;
+    return c || p->code != PROBLEM_NODE_DOWN ? c : first_on_silent_machine(s, p);
+}
+
+void report_find_causes(struct report *r)
+{
+    const size_t n = MIN(r->problems.n, (size_t)LOOKED_AT_MAX);
+    struct status_problem *all = r->problems.items;
+    const struct search s = {r, all, n ? all + n : all};
+    const struct status_problem **direct = tc_calloc(n + 1, sizeof(const struct status_problem *));
+
+    for (size_t i = 0; i < n; i++)
+        direct[i] = direct_cause(&s, &all[i]);
+    for (size_t i = 0; i < n; i++) {
+        const struct status_problem *root = direct[i];
+
+        for (size_t steps = 0; root && direct[root - all]; steps++) /* The rules have no cycle, but a reply may repeat a problem. */
+            root = steps < ARRAY_SIZE(rules) ? direct[root - all] : NULL;
+        if (root)
+            all[i].cause = (struct status_cause){.present = true, .code = root->code, .subject = root->subject};
+    }
+    free((void *)direct);
+}
