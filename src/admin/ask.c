@@ -67,7 +67,7 @@ void rpc_pool_fini(struct rpc_pool *pool)
 void rpc_ask(struct fiber *f, const char *const *endpoints, unsigned n, const struct rpc_request *req, struct rpc_answer *answers)
 {
     struct rpc_query q = {.type = req->type, .body = req->body, .cluster = req->cluster, .retry_ns = RETRY_NS, .probe = !req->once,
-                          .deadline = env_now(f->env) + req->timeout_ms * NS_PER_MS};
+                          .payload = req->payload, .deadline = env_now(f->env) + req->timeout_ms * NS_PER_MS};
     struct rpc_link **links = tc_calloc(n + 1, sizeof(struct rpc_link *));
     const size_t mark = fiber_mark(f);
     struct rpc_batch *batch = rpc_batch_new(f);

@@ -26,6 +26,7 @@ struct rpc_request {
     uint16_t type;    /* enum msg_type */
     uint64_t cluster; /* the cluster tag, or 0 */
     const void *body; /* the struct of the type's request schema */
+    struct buf *payload; /* may be NULL */
     uint64_t timeout_ms;
     const uint64_t *stores;               /* the storage node that is meant at each endpoint; 0 or NULL: whichever listens */
     bool (*enough)(struct rpc_answer *a); /* If this accepts a successful answer, the outstanding ones end with DEADLINE. */

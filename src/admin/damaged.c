@@ -111,10 +111,10 @@ static void on_unreadable(void *arg, uint64_t offset, enum block_fate fate, uint
                               .unconfirmed = fate == FATE_UNCONFIRMED || fate == FATE_UNCONFIRMED_HOLE};
 
     f->size = MAX(f->size, offset + r.length);
-    if (r.unconfirmed) {
+    if (r.unconfirmed)
         STATUS_SET(&r, hole, fate == FATE_UNCONFIRMED_HOLE);
+    if (r.unconfirmed || r.lost)
         STATUS_SET(&r, of_inode, ino);
-    }
     *(r.lost ? &f->lost_bytes : r.unconfirmed ? &f->unconfirmed_bytes : &f->unavailable_bytes) += r.length;
     if (last && last->offset + last->length == offset && last->lost == r.lost && last->hole == r.hole && last->of_inode == r.of_inode &&
         last->striped == r.striped)

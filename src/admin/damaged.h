@@ -12,7 +12,7 @@
 #define DAMAGED_FILES_MAX 10000u
 #define DAMAGED_RANGES_MAX 1000u /* of one file */
 
-/* The flags stand for enum block_fate, and a range without any is unavailable. The chunks of `of_inode` store an unconfirmed range. */
+/* The flags stand for enum block_fate, and a range without any is unavailable. The chunks of `of_inode` store any other. */
 #define DAMAGED_RANGE(F) \
     F(ALWAYS, u64, offset) F(ALWAYS, u64, length) F(ALWAYS, flag, lost) F(ALWAYS, flag, unconfirmed) F(OPTIONAL, flag, hole) \
     F(OPTIONAL, u64, of_inode) F(OPTIONAL, flag, striped) /* It is lost because its stripe is. */
@@ -47,6 +47,14 @@ struct damaged {
 int damaged_find(struct fiber *f, const struct tool_members *m, struct damaged *d);
 json_t *damaged_json(const struct damaged *d);
 void damaged_fini(struct damaged *d);
+
+/* damaged_remedies.c. These take a list that damaged_find() has filled. */
+
+/* Fills @bytes with the @len bytes at @offset of a copy, and with zeros beyond its end. Returns 0 or an error. */
+typedef int damaged_copy_fn(void *arg, uint64_t offset, uint8_t *bytes, size_t len);
+/* Offers the copy to the replicas of each lost range of @file. Returns the first error. Only a new search shows what has been repaired. */
+TC_MUST_CHECK int damaged_supply(struct damaged *d, const struct damaged_file *file, damaged_copy_fn *read, void *arg);
+
 int chunk_id_cmp(const void *a, const void *b);
 /* Shortens a sorted list to @max chunks or fewer, and returns its length. The files with the most give way, so that they hide no others. */
 uint32_t damaged_chunks_limit(struct chunk_id *chunks, uint32_t n, uint32_t max);

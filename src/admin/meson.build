@@ -4,6 +4,7 @@ admin_lib = static_library('tc_admin', files(
   'class_needs.c',
   'class_outlook.c',
   'damaged.c',
+  'damaged_remedies.c',
   'events.c',
   'explain.c',
   'history_walk.c',

@@ -13,6 +13,7 @@ cli_sources = files(
   'cluster/cmd_clock.c',
   'cluster/cmd_damaged.c',
   'cluster/cmd_damaged_accept.c',
+  'cluster/cmd_damaged_repair.c',
   'cluster/cmd_events.c',
   'cluster/cmd_inspect.c',
   'cluster/cmd_meta.c',

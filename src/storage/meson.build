@@ -63,6 +63,7 @@ storage_lib = static_library('tc_storage', files(
   'repair/verify.c',
   'repair/scrub.c',
   'repair/scrub_repair.c',
+  'repair/supply.c',
   'rescue/rescue.c',
   'rescue/rescue_fragments.c',
   'rescue/rescue_replicas.c',

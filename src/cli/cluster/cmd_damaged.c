@@ -61,6 +61,7 @@ static void print_report(const struct damage_report *r)
     if (lost)
         printf("Reading a lost range fails with EIO; the rest of the file is readable. If a disk or its cable may be at fault, fix that\n"
                "and run `tercet scrub`. If you still have the disk of a lost node, run `tercet-storage --rescue=DIR` on it.\n"
+               "If you have a copy of the file, run `tercet damaged repair PATH COPY`, which also works for a locked file.\n"
                "Otherwise restore the file from a snapshot that is not listed, a mirror or a backup, or delete it.\n"
                "A snapshot or the trash keeps its damaged copy until that is deleted too.\n");
     if (!r->files.n && r->corrupt_chunks && r->complete)
@@ -108,6 +109,13 @@ static int run_accept(struct context *c)
     return status != 0 ? status : damaged_accept(c, yes);
 }
 
+static int run_repair(struct context *c)
+{
+    int status = context_connect(c, NEEDS_CLUSTER);
+
+    return status != 0 ? status : damaged_repair(c);
+}
+
 static const struct cli_option options[] = {
     {.name = "all", .text = "accept every unconfirmed range", .flag = &all},
     {.name = "thorough", .text = "look for the stripes of all striped data, even without a sign of trouble", .flag = &thorough},
@@ -122,12 +130,14 @@ static const struct subcommand commands[] = {
      .needs = NEEDS_MOUNT, .changes = true, .run = run_accept},
     {"accept --all", NULL, "repair all corrupt chunks from their surviving replicas", "yes servers", .needs = NEEDS_MOUNT, .changes = true,
      .run = run_accept},
+    {"repair", "PATH COPY", "repair the lost ranges of a file from a local copy, as far as its checksums match", "servers",
+     .needs = NEEDS_MOUNT, .changes = true, .run = run_repair},
     {0},
 };
 
 const struct family damaged_command = {
     .name = "damaged",
-    .brief = "list the files that have lost data, or accept a surviving replica",
+    .brief = "list the files that have lost data, repair them, or acknowledge the loss",
     .summary = "List the files and byte ranges that corruption has made unreadable, also in snapshots, clones and the trash.\n"
                "Paths start at the root of the filesystem. Only corruption that a read or a scrub has found is known.\n"
                "The exit status is 1 if a file is damaged or the list is incomplete.",
@@ -136,7 +146,8 @@ const struct family damaged_command = {
     .examples = "tercet damaged\n"
                 "tercet scrub; tercet damaged          # check all data first\n"
                 "tercet damaged accept /home/db        # show the plan\n"
-                "tercet damaged accept --all --yes",
+                "tercet damaged accept --all --yes\n"
+                "tercet damaged repair /home/db/a.img /backup/a.img",
     .by_default = "list",
     .options = options,
     .commands = commands,

@@ -11,3 +11,5 @@ void damaged_print_file(const struct damaged_file *f);
 
 /* cmd_damaged_accept.c. Without arguments, it accepts everything. Returns an exit status. */
 int damaged_accept(struct context *c, bool confirmed);
+/* cmd_damaged_repair.c */
+int damaged_repair(struct context *c);

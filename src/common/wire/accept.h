@@ -16,3 +16,13 @@ enum { HELD_UNRECONCILED = 2 };
 
 #define ACCEPT_CHUNKS_REQ(F, S, L) L(chunk_id, chunks, 1, false) F(u64, store, 20, false)
 WIRE_DECLARE(accept_chunks_req, ACCEPT_CHUNKS_REQ)
+
+/*
+ * The request behind `tercet damaged repair`. Its payload has whole blocks from a copy of the file, from the start of the chunk. The node
+ * takes those that match the stored checksum of a corrupt block, in any generation. With `stripes`, it also writes a new stripe from those
+ * that match a stub whose stripe is lost. It replies when it has tried, so the caller must check the outcome.
+ */
+enum { MSG_SUPPLY_BLOCKS = 181 }; /* of enum msg_type */
+
+#define SUPPLY_BLOCKS_REQ(F, S, L) S(chunk_id, chunk, 1, true) F(boolean, stripes, 2, false) F(u64, store, 20, false)
+WIRE_DECLARE(supply_blocks_req, SUPPLY_BLOCKS_REQ)

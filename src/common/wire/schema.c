@@ -279,6 +279,7 @@ WIRE_DEFINE(salvage_row, SALVAGE_ROW)
 WIRE_DEFINE(salvage_file_row, SALVAGE_FILE_ROW)
 WIRE_DEFINE(chunk_id, CHUNK_ID)
 WIRE_DEFINE(accept_chunks_req, ACCEPT_CHUNKS_REQ)
+WIRE_DEFINE(supply_blocks_req, SUPPLY_BLOCKS_REQ)
 WIRE_DEFINE(chunk_stripes_req, CHUNK_STRIPES_REQ)
 WIRE_DEFINE(audited_fragment, AUDITED_FRAGMENT)
 WIRE_DEFINE(audited_stripe, AUDITED_STRIPE)
@@ -425,6 +426,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_FILES_OF, "FILES_OF", ANY(files_of_req), ANY(files_of_res), NULL, RIGHT_ADMIN},
     {MSG_VERIFY, "VERIFY", ANY(read_req), ANY(read_res), NULL, RIGHT_SERVERS},
     {MSG_ACCEPT_CHUNKS, "ACCEPT_CHUNKS", ANY(accept_chunks_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
+    {MSG_SUPPLY_BLOCKS, "SUPPLY_BLOCKS", ANY(supply_blocks_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_CHUNK_STRIPES, "CHUNK_STRIPES", ANY(chunk_stripes_req), ANY(chunk_stripes_res), NULL, RIGHT_READ},
     {MSG_STRIPE_AUDIT, "STRIPE_AUDIT", ANY(stripe_audit_req), ANY(stripe_audit_res), NULL, RIGHT_ADMIN},
     {MSG_CLOCK, "CLOCK", ANY(empty_msg), ANY(clock_res), NULL, RIGHT_READ},
@@ -682,6 +684,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(damaged_chunks_req),
     ANY(damaged_chunks_res),
     ANY(accept_chunks_req),
+    ANY(supply_blocks_req),
     ANY(chunk_stripes_req),
     ANY(audited_fragment),
     ANY(audited_stripe),
@@ -807,6 +810,8 @@ uint64_t *request_store(uint32_t type, void *body)
         return &((struct recent_chunks_req *)body)->store;
     case MSG_ACCEPT_CHUNKS:
         return &((struct accept_chunks_req *)body)->store;
+    case MSG_SUPPLY_BLOCKS:
+        return &((struct supply_blocks_req *)body)->store;
     case MSG_CHUNK_STRIPES:
         return &((struct chunk_stripes_req *)body)->store;
     case MSG_STRIPE_AUDIT:

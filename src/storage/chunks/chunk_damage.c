@@ -22,6 +22,36 @@ void cs_damaged(struct chunk_store *cs, const struct chunk_key *key)
         cs->opt.damaged(cs->opt.damaged_arg, &k);
 }
 
+static void each_corrupt(const struct chunk *c, void (*fn)(void *arg, uint32_t b, const struct chunk_block *was), void *arg)
+{
+    for (uint32_t b = 0; b < c->n; b++) {
+        const struct block blk = chunk_block_get(c, b);
+
+        if (blk.kind == RUN_UNKNOWN && blk.vepoch && blk.sum)
+            fn(arg, b, &(struct chunk_block){.vepoch = blk.vepoch, .vseq = blk.vseq, .sum = blk.sum, .kind = RUN_UNKNOWN});
+    }
+}
+
+void chunk_store_each_corrupt(struct chunk_store *cs, const struct chunk_key *key,
+                              void (*fn)(void *arg, uint32_t b, const struct chunk_block *was), void *arg)
+{
+    struct chunk *live, *older;
+
+    if (chunk_get(cs, key, false, &live) < 0)
+        return;
+    each_corrupt(live, fn, arg);
+    for (uint32_t i = 0; live->older && i < live->older->n; i++) {
+        struct chunk_key of_older = *key;
+
+        of_older.gen = live->older->keys[i];
+        if (chunk_get(cs, &of_older, false, &older) < 0)
+            continue;
+        each_corrupt(older, fn, arg);
+        chunk_put(cs, older);
+    }
+    chunk_put(cs, live);
+}
+
 uint32_t chunk_store_unknown(struct chunk_store *cs, const struct chunk_key *key, uint32_t *ret_bare)
 {
     uint32_t n = 0, bare = 0;

@@ -222,6 +222,9 @@ TC_MUST_CHECK int chunk_store_pair(struct chunk_store *cs, const struct chunk_ke
 
 /* How many blocks of the chunk are unknown here; @ret_bare: of them, those of which not even the version is. */
 uint32_t chunk_store_unknown(struct chunk_store *cs, const struct chunk_key *key, uint32_t *ret_bare);
+/* Calls @fn for each corrupt block of any generation whose version and checksum are still known. It must not use the store. */
+void chunk_store_each_corrupt(struct chunk_store *cs, const struct chunk_key *key,
+                              void (*fn)(void *arg, uint32_t b, const struct chunk_block *was), void *arg);
 /*
  * Forgets the corrupt versions among the 256 of @refuted, which a quorum has shown to be unacknowledged, so that older ones may take their
  * place (PROTOCOL 4.9). A block that has changed since, or is intact again, is left alone. Unless this returns an error, @done

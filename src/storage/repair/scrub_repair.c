@@ -448,6 +448,18 @@ void scrub_list_lagging(const struct storage_server *s, struct lagging *to)
     }
 }
 
+void scrub_retry(struct storage_server *s, const struct chunk_key *key)
+{
+    struct patient *p = patient_find(s, key);
+
+    if (!p)
+        return;
+    p->delay = 0;
+    if (!p->busy)
+        schedule(p, 0);
+    env_timer_set(s->env, &p->c->timer, env_now(s->env));
+}
+
 static void accept_chunk(struct storage_server *s, const struct chunk_id *id)
 {
     struct chunk_key key = {map_pg_of(s->map, id->ino, id->index), id->ino, id->index, 0};
@@ -460,10 +472,7 @@ static void accept_chunk(struct storage_server *s, const struct chunk_id *id)
     if (!p)
         return;
     p->accepted_until = now + ACCEPT_NS;
-    p->delay = 0;
-    if (!p->busy)
-        schedule(p, 0); /* An acceptance expires, so it goes ahead of any backlog. */
-    env_timer_set(s->env, &p->c->timer, now);
+    scrub_retry(s, &key); /* An acceptance expires, so it goes ahead of any backlog. */
 }
 
 void handle_accept_chunks(struct request *q)

@@ -232,6 +232,7 @@ static const struct wire_schema *request_schema(uint16_t type)
     case MSG_SCRUB:
         return &scrub_req_schema;
     case MSG_ACCEPT_CHUNKS:
+    case MSG_SUPPLY_BLOCKS:
     case MSG_CHUNK_STRIPES:
     case MSG_STRIPE_AUDIT:
     case MSG_CHUNK_SURVEY:

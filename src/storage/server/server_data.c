@@ -525,6 +525,9 @@ void handle_data(struct request *q)
     case MSG_ACCEPT_CHUNKS:
         handle_accept_chunks(q);
         return;
+    case MSG_SUPPLY_BLOCKS:
+        handle_supply_blocks(q);
+        return;
     case MSG_CHUNK_STRIPES:
     case MSG_STRIPE_AUDIT:
         handle_stripe_audit(q);

@@ -107,6 +107,7 @@ struct request {
         struct chunk_survey_req survey;
         struct damaged_chunks_req damaged_chunks;
         struct accept_chunks_req accept_chunks;
+        struct supply_blocks_req supply_blocks;
         struct chunk_stripes_req chunk_stripes;
         struct stripe_audit_req stripe_audit;
         struct recent_chunks_req recent_chunks;
@@ -494,6 +495,9 @@ void scrub_newly_damaged(struct storage_server *s, const struct chunk_key *key);
 /* Adds the placement groups with a corrupt chunk that is neither repaired nor known to be lost. */
 void scrub_list_lagging(const struct storage_server *s, struct lagging *to);
 void handle_accept_chunks(struct request *q);
+/* Tries a corrupt chunk again at once, because it may have become repairable. */
+void scrub_retry(struct storage_server *s, const struct chunk_key *key);
+void handle_supply_blocks(struct request *q); /* supply.c */
 void scrub_beat(struct storage_server *s, struct store_beat_req *req);
 uint32_t scrub_permille(const struct storage_server *s);
 void handle_scrub(struct request *q);

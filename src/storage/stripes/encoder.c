@@ -421,7 +421,7 @@ static int round_run(struct span_round *r, uint64_t class_id)
 enum round_kind { ORDINARY, RESCUE, SALVAGE };
 
 static int one_round(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, enum round_kind kind,
-                     struct span_encode_res *res)
+                     const struct supplied_chunk *supplied, struct span_encode_res *res)
 {
     const size_t mark = fiber_mark(f);
     struct span_round *r = fiber_hold(f, round_free, tc_calloc(1, sizeof(*r)));
@@ -433,6 +433,7 @@ static int one_round(struct fiber *f, struct storage_server *s, const struct spa
     r->span = req->span;
     r->urgent = req->urgent;
     r->rescue = kind == RESCUE;
+    r->supplied = supplied;
     status = round_begin(r, req->class_id);
     if (status == 0)
         status = round_run(r, req->class_id);
@@ -446,12 +447,13 @@ static int one_round(struct fiber *f, struct storage_server *s, const struct spa
 /* Data also seems lost to a round whose listing another encoder has outdated, so that verdict takes two rounds. */
 int encode_span(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, struct span_encode_res *res)
 {
-    const int status = one_round(f, s, req, ORDINARY, res);
+    const int status = one_round(f, s, req, ORDINARY, NULL, res);
 
-    return status == -TC_E_NODATA ? one_round(f, s, req, ORDINARY, res) : status;
+    return status == -TC_E_NODATA ? one_round(f, s, req, ORDINARY, NULL, res) : status;
 }
 
-static int own_round(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span, enum round_kind kind)
+static int own_round(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span, enum round_kind kind,
+                     const struct supplied_chunk *supplied)
 {
     struct span_encode_req req = {.ino = ino, .span = span};
     struct span_encode_res res;
@@ -461,15 +463,20 @@ static int own_round(struct fiber *f, struct storage_server *s, uint64_t ino, ui
     if (!leader.classes.n || leader.states.p[0] != INO_ALIVE)
         return -TC_E_AGAIN;
     req.class_id = leader.classes.items[0] & ~CLASS_PROVISIONAL;
-    return one_round(f, s, &req, kind, &res);
+    return one_round(f, s, &req, kind, supplied, &res);
 }
 
 void rescue_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span)
 {
-    (void)own_round(f, s, ino, span, RESCUE);
+    (void)own_round(f, s, ino, span, RESCUE, NULL);
+}
+
+void supply_span(struct fiber *f, struct storage_server *s, struct chunk_id id, const struct buf *bytes)
+{
+    (void)own_round(f, s, id.ino, id.index / SPAN_CHUNKS, RESCUE, &(struct supplied_chunk){id.index, bytes});
 }
 
 bool salvage_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span)
 {
-    return own_round(f, s, ino, span, SALVAGE) == -TC_E_NODATA;
+    return own_round(f, s, ino, span, SALVAGE, NULL) == -TC_E_NODATA;
 }

@@ -19,6 +19,11 @@ struct span_stripe {
     bool complete;      /* ... and all holders have confirmed theirs. */
 };
 
+struct supplied_chunk {
+    uint32_t index;
+    const struct buf *bytes;
+};
+
 struct span_version {
     struct block_version id;
     struct span_stripe *highest; /* of the listed stripes that have it; NULL if none has */
@@ -49,6 +54,7 @@ struct span_round {
     bool paused, urgent, compress;
     bool in_shifts; /* Requests that need a disk wait for their node's shift. */
     bool rescue;    /* This node is a former replica, and may have the bytes of stubs. */
+    const struct supplied_chunk *supplied; /* In such a round, these bytes may take the place of its own. */
     bool unheard;   /* Some replica has not answered, and may have bytes to give up. */
     bool unlisted;  /* Some holder may have a stripe that the round has not seen. */
     bool unfinished; /* It must be repeated for another reason than lost data. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Writes one stripe: it fetches the blocks from older stripes or from replicas, codes them, and stores the fragments. */
+#include "common/base/block_checksum.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
@@ -120,12 +121,26 @@ static int fetch_from_replica(struct draft *d, uint32_t from)
     return status;
 }
 
+static void take_supplied(struct draft *d, const struct supplied_chunk *from)
+{
+    for (uint32_t i = 0; i < d->n; i++) {
+        const struct span_version *v = d->versions[i];
+        const size_t at = (size_t)(v->id.block % BLOCKS_PER_CHUNK) * BLOCK_SIZE;
+
+        if (!d->blocks[i] && v->settled && v->id.block / BLOCKS_PER_CHUNK == from->index % SPAN_CHUNKS && at < from->bytes->len &&
+            block_sum(from->bytes->data + at) == v->sum)
+            take_block(d, i, from->bytes->data + at, v->sum);
+    }
+}
+
 /* Removes the versions that nobody has from the draft, so that a lost block does not hold up the others. */
 static int fetch_blocks(struct draft *d)
 {
     uint32_t n = 0;
 
     fetch_from_stripes(d);
+    if (d->r->supplied)
+        take_supplied(d, d->r->supplied);
     for (uint32_t i = 0; i < d->n; i++) {
         const size_t mark = fiber_mark(d->r->f);
         const int status = !d->blocks[i] && d->versions[i]->replica ? fetch_from_replica(d, i) : 0;

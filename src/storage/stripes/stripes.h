@@ -37,6 +37,8 @@ void handle_seal(struct request *q);
 TC_MUST_CHECK int encode_span(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, struct span_encode_res *res);
 /* Runs a round in which this node's former replicas supply the bytes of lost stripes. The caller finds out whether that has helped. */
 void rescue_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span);
+/* The same with @bytes, which may be those of the chunk @id. */
+void supply_span(struct fiber *f, struct storage_server *s, struct chunk_id id, const struct buf *bytes);
 /* Runs a round, and returns whether the span has lost data, but all that can still be read of it is in stripes that are not broken. */
 bool salvage_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span);
 
