@@ -54,6 +54,8 @@ void damaged_fini(struct damaged *d);
 typedef int damaged_copy_fn(void *arg, uint64_t offset, uint8_t *bytes, size_t len);
 /* Offers the copy to the replicas of each lost range of @file. Returns the first error. Only a new search shows what has been repaired. */
 TC_MUST_CHECK int damaged_supply(struct damaged *d, const struct damaged_file *file, damaged_copy_fn *read, void *arg);
+/* Makes the listed chunks the cluster's acknowledged losses. Errors: LIMIT for too many files, and those of the leader. */
+TC_MUST_CHECK int damaged_acknowledge(struct damaged *d);
 
 int chunk_id_cmp(const void *a, const void *b);
 /* Shortens a sorted list to @max chunks or fewer, and returns its length. The files with the most give way, so that they hide no others. */

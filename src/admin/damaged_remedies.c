@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What an administrator can do about lost data, apart from restoring or deleting the files (see damaged.h). */
 #include "admin/damaged.h"
+#include "admin/leader.h"
 #include "common/wire/accept.h"
+#include "common/wire/losses.h"
 
 #define STRIPE_TIMEOUT_MS 120000 /* for a round, which may wait for its turn and for slow disks */
 
@@ -54,4 +56,39 @@ int damaged_supply(struct damaged *d, const struct damaged_file *file, damaged_c
         }
     }
     return status;
+}
+
+/* Joins adjacent chunks, or with @whole all those of a file. Returns false if there are too many ranges. */
+static bool list_ranges(const struct damaged *d, bool whole, struct loss_list *list)
+{
+    struct loss_range *last = NULL;
+
+    list->ranges.n = 0;
+    for (const struct chunk_id *c = d->chunks; c < d->chunks + d->report.corrupt_chunks; c++) {
+        if (last && last->ino == c->ino && (whole || last->last + 1 == c->index)) {
+            last->last = MAX(last->last, c->index);
+            continue;
+        }
+        if (list->ranges.n == LOSS_RANGES_MAX)
+            return false;
+        last = &list->ranges.items[list->ranges.n++];
+        *last = whole ? (struct loss_range){c->ino, 0, UINT32_MAX} : (struct loss_range){c->ino, c->index, c->index};
+    }
+    return true;
+}
+
+int damaged_acknowledge(struct damaged *d)
+{
+    struct storage_query *q = &d->verify.c.d;
+    struct loss_list list = {.ranges.items = status_keep(&d->verify.c.pool, tc_calloc(LOSS_RANGES_MAX, sizeof(struct loss_range)))};
+    const struct leader_request req = {.type = MSG_LOSSES_ACKNOWLEDGE, .body = &list,
+                                       .search.limits.until = leader_deadline(q->f->env, &q->members)};
+    struct leader_reply reply;
+    int r;
+
+    if ((d->report.truncated || !list_ranges(d, false, &list)) && !list_ranges(d, true, &list))
+        return -TC_E_LIMIT;
+    r = leader_ask(q->f, &q->members, &req, &reply);
+    leader_reply_fini(&reply);
+    return r;
 }

@@ -95,7 +95,7 @@ void report_classes(struct report *r)
     if (leader->placement.spilling)
         problem_add(r, PROBLEM_REPLICAS_SPILLED, 0, "replicas use all kinds of disk, because a class cannot take their data off the %s "
                     "nodes; if a server's only remaining disk fills up, new data has one replica less", leader->default_disks);
-    if (leader->unreadable_spans)
+    if (leader->unreadable_spans && !leader->losses_acknowledged)
         problem_add(r, PROBLEM_STRIPES_UNREADABLE, 0, "reads of some files fail, because their stripes have lost too many fragments");
     if (leader->capacity.percent_full >= SUGGEST_FROM_PERCENT && class_would_help(leader))
         problem_add(r, PROBLEM_CLASSES_SUGGESTED, 0, "erasure coding could store idle data in less space than %u replicas", leader->n);

@@ -7,6 +7,8 @@
 #include "admin/report.h"
 #include "common/auth/own_key.h"
 
+#define ALL_DATA "All data"
+
 static char *without_leader(const struct report *r)
 {
     unsigned answers = tool_status_answers(&r->s), formatted = tool_status_formatted(&r->s);
@@ -61,9 +63,9 @@ char *report_headline(const struct report *r)
     else if (pgs->unavailable || holders->unavailable)
         line = tc_asprintf("%s is unavailable: %s", pgs->unavailable == pgs->total ? "Data" : "Some data",
                            down ? down : "too few storage nodes respond");
-    else if (r->leader->unreadable_spans)
+    else if (r->leader->unreadable_spans && !r->leader->losses_acknowledged)
         line = tc_strdup("Some data is unavailable: stripes have lost too many fragments");
-    else if (r->problems.n && r->problems.items[0].code == PROBLEM_DATA_LOST)
+    else if (r->problems.n && r->problems.items[0].code == PROBLEM_DATA_LOST && !r->leader->losses_acknowledged)
         line = tc_strdup("Some data is lost, and the rest is available");
     else if (pgs->full && !down)
         line = tc_strdup("Data can be read, but writes fail: disks are full");
@@ -82,6 +84,11 @@ char *report_headline(const struct report *r)
     else
         line = tc_asprintf("All data is available%s", r->unhealthy ? ", but there are warnings" : "");
     free(down);
+    if (r->leader->losses_acknowledged && strncmp(line, ALL_DATA, strlen(ALL_DATA)) == 0) {
+        down = line;
+        line = tc_asprintf("Apart from acknowledged losses, a%s", down + 1);
+        free(down);
+    }
     return line;
 }
 

@@ -152,9 +152,10 @@ static void check_node(struct report *r, const struct status_node *n)
     report_smart(r, n);
     if (node_has_flag(n, NODE_INDEX_GAPS))
         check_gaps(r, n);
-    if (n->scrub.unrepaired)
-        problem_add(r, PROBLEM_NODE_CORRUPT, n->node, "storage node %u (%s) has %" PRIu64 " corrupt chunks that cannot currently be "
-                    "repaired", n->node, n->endpoint, n->scrub.unrepaired);
+    if (n->scrub.unrepaired && n->state == NODE_UP)
+        problem_add(r, PROBLEM_NODE_CORRUPT, n->node, "storage node %u (%s) has %" PRIu64 " corrupt chunk%s that cannot currently be "
+                    "repaired", n->node, n->endpoint, n->scrub.unrepaired, plural(n->scrub.unrepaired))
+            ->severity = status_corruption_is_acknowledged(r->leader, n) ? SEVERITY_INFO : SEVERITY_ERROR;
     if (n->kept_chunks && n->state == NODE_UP)
         problem_add(r, PROBLEM_NODE_KEEPS_CHUNKS, n->node, "storage node %u (%s) keeps %" PRIu64 " chunk%s of groups that it has "
                     "left, because their current replicas or fragments are corrupt or incomplete", n->node, n->endpoint, n->kept_chunks,
@@ -238,13 +239,20 @@ static void grade_moves(struct status_problem *p, const struct status_pg_counts 
 
 static void check_lost(struct report *r)
 {
-    STATUS_FOREACH(n, r->leader->nodes) {
-        if (n->scrub.lost) {
-            problem_add(r, PROBLEM_DATA_LOST, 0, "parts of some files cannot be read, because no replica has them intact or can confirm "
-                        "that it is up to date");
-            return;
-        }
+    bool lost = r->leader->losses_acknowledged;
+    struct status_problem *p;
+
+    STATUS_FOREACH(n, r->leader->nodes)
+        lost = lost || (n->state == NODE_UP && n->scrub.lost);
+    if (!lost)
+        return;
+    if (!r->leader->losses_acknowledged) {
+        problem_add(r, PROBLEM_DATA_LOST, 0, "parts of some files cannot be read, because no replica has them intact or can confirm that "
+                    "it is up to date");
+        return;
     }
+    p = problem_add(r, PROBLEM_DATA_LOST, 0, "parts of some files are lost, which an administrator has acknowledged");
+    p->severity = SEVERITY_INFO;
 }
 
 static void check_withheld(struct report *r)

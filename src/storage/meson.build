@@ -62,6 +62,7 @@ storage_lib = static_library('tc_storage', files(
   'repair/retire_judge.c',
   'repair/verify.c',
   'repair/scrub.c',
+  'repair/scrub_losses.c',
   'repair/scrub_repair.c',
   'repair/supply.c',
   'rescue/rescue.c',

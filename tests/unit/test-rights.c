@@ -108,6 +108,7 @@ static const struct {
     {MSG_POLL_SIZES, 'r'},
     {MSG_CLIENT_LIST, 'r'},    {MSG_CLIENT_EVICT, 'o'},   {MSG_EVICT_PROGRESS, 'o'},
     {MSG_CLASS_NOTICES, 's'},
+    {MSG_LOSSES, 's'},         {MSG_LOSSES_ACKNOWLEDGE, 'o'},
     {MSG_HISTORY_LIST, 'r'},
 };
 
@@ -270,6 +271,8 @@ static const struct {
     {MSG_VERIFY, "-"},
     {MSG_ACCEPT_CHUNKS, "-"},
     {MSG_SUPPLY_BLOCKS, "-"},
+    {MSG_LOSSES, "-"},
+    {MSG_LOSSES_ACKNOWLEDGE, "-"},
     {MSG_CHUNK_STRIPES, "-"},
     {MSG_STRIPE_AUDIT, "-"},
     {MSG_CLOCK, "-"},

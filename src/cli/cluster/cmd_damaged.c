@@ -4,8 +4,11 @@
 #include <stdio.h>
 
 #include "cli/cluster/cmd_damaged.h"
+#include "common/wire/losses.h"
 
 #define RANGES_SHOWN 8u
+#define ACKNOWLEDGE_NS (30 * NS_PER_S)
+#define POLL_MS 250
 
 static bool all, yes, thorough;
 
@@ -37,7 +40,7 @@ void damaged_print_file(const struct damaged_file *f)
                format_bytes(f->lost_bytes + f->unconfirmed_bytes + f->unavailable_bytes, size));
 }
 
-static void print_report(const struct damage_report *r)
+static void print_report(const struct damage_report *r, bool acknowledged)
 {
     bool lost = false, unconfirmed = false;
 
@@ -63,7 +66,9 @@ static void print_report(const struct damage_report *r)
                "and run `tercet scrub`. If you still have the disk of a lost node, run `tercet-storage --rescue=DIR` on it.\n"
                "If you have a copy of the file, run `tercet damaged repair PATH COPY`, which also works for a locked file.\n"
                "Otherwise restore the file from a snapshot that is not listed, a mirror or a backup, or delete it.\n"
-               "A snapshot or the trash keeps its damaged copy until that is deleted too.\n");
+               "A snapshot or the trash keeps its damaged copy until that is deleted too.\n"
+               "%s\n", acknowledged ? "These losses have been acknowledged."
+                                    : "If the loss is final, `tercet damaged acknowledge --yes` stops `tercet status` from reporting an error.");
     if (!r->files.n && r->corrupt_chunks && r->complete)
         printf("%" PRIu64 " chunk%s a corrupt replica, but no file depends on it.\n"
                "If `tercet status` keeps reporting corrupt chunks, run `tercet damaged accept --all`.\n",
@@ -94,9 +99,69 @@ static int run_list(struct context *c)
         if (c->json)
             json_print(damaged_json(d));
         else
-            print_report(&d->report);
+            print_report(&d->report, storage_query_leader(&d->verify.c.d)->losses_acknowledged);
         status = d->report.files.n || d->report.unknown_stripes || !d->report.complete ? CLI_FAILED : 0;
     }
+    damaged_fini(d);
+    free(d);
+    return status;
+}
+
+/* The nodes take a moment to fetch the list. Losses that they have found since the search are not in it. */
+static int await_acknowledgement(struct context *c)
+{
+    const uint64_t until = env_now(c->env) + ACKNOWLEDGE_NS;
+
+    while (env_now(c->env) < until) {
+        const struct meta_status *leader = context_search(c, NULL) ? context_leader(c) : NULL;
+        bool lost = !leader || leader->stores_unheard || leader->unreadable_spans;
+
+        for (size_t i = 0; leader && i < leader->nodes.n; i++)
+            lost = lost || leader->nodes.items[i].scrub.lost;
+        if (!lost || (leader && leader->losses_acknowledged))
+            return 0;
+        (void)fiber_sleep_ms(c->f, POLL_MS);
+    }
+    return cli_fail(c->cli, FAIL_INCOMPLETE, "the listed losses were acknowledged, but the storage nodes report others, or run an older "
+                    "version; see `tercet damaged`");
+}
+
+static int acknowledge(struct context *c, struct damaged *d)
+{
+    int r;
+
+    if (c->json)
+        json_print(damaged_json(d));
+    STATUS_FOREACH(f, d->report.files) {
+        if (!c->json)
+            damaged_print_file(f);
+    }
+    (void)fflush(stdout);
+    if (!d->report.corrupt_chunks)
+        return cli_fail(c->cli, FAIL_NOT_FOUND, "no data is known to be lost");
+    if (!yes)
+        return cli_fail(c->cli, FAIL_UNCONFIRMED, "nothing was changed. To acknowledge that these ranges%s are lost, add --yes",
+                        d->report.truncated ? ", and any others in these files," : "");
+    r = damaged_acknowledge(d);
+    if (r == -TC_E_LIMIT)
+        return cli_fail(c->cli, FAIL_REFUSED, "at most %u files can be acknowledged; restore or delete some first", LOSS_RANGES_MAX);
+    if (r == -TC_E_VERSION || r == -TC_E_BAD_MESSAGE)
+        return cli_fail(c->cli, FAIL_TOO_OLD, "this needs feature level %u; upgrade the servers, and run `tercet meta upgrade`", LEVEL_POSIX);
+    if (r < 0)
+        return context_failed(c, "cannot acknowledge the loss", r);
+    r = await_acknowledgement(c);
+    if (r == 0 && !c->json)
+        printf("The loss is acknowledged. Reading these ranges still fails with EIO, and they can still be repaired.\n");
+    return r;
+}
+
+static int run_acknowledge(struct context *c)
+{
+    struct damaged *d = tc_calloc(1, sizeof(*d));
+    int status = context_connect(c, NEEDS_CLUSTER);
+
+    status = status ? status : damaged_search_all_nodes(c, d);
+    status = status ? status : acknowledge(c, d);
     damaged_fini(d);
     free(d);
     return status;
@@ -119,7 +184,7 @@ static int run_repair(struct context *c)
 static const struct cli_option options[] = {
     {.name = "all", .text = "accept every unconfirmed range", .flag = &all},
     {.name = "thorough", .text = "look for the stripes of all striped data, even without a sign of trouble", .flag = &thorough},
-    {.name = "yes", .text = "carry out the plan, although the surviving replica may be out of date", .flag = &yes},
+    {.name = "yes", .text = "carry out the plan; with accept, the surviving replica may be out of date", .flag = &yes},
     {0},
 };
 
@@ -132,6 +197,8 @@ static const struct subcommand commands[] = {
      .run = run_accept},
     {"repair", "PATH COPY", "repair the lost ranges of a file from a local copy, as far as its checksums match", "servers",
      .needs = NEEDS_MOUNT, .changes = true, .run = run_repair},
+    {"acknowledge", NULL, "make `tercet status` report the present losses as a notice instead of an error", "yes servers",
+     .needs = NEEDS_MOUNT, .changes = true, .run = run_acknowledge},
     {0},
 };
 

@@ -61,7 +61,7 @@ static bool piece_next(const struct acceptance *a, const struct damaged_file *f,
     return false;
 }
 
-static int search_all_nodes(struct context *c, struct damaged *out)
+int damaged_search_all_nodes(struct context *c, struct damaged *out)
 {
     int status = damaged_search(c, out);
 
@@ -213,7 +213,7 @@ static int count_left(struct acceptance *a, uint64_t *out)
 
     damaged_fini(&a->latest);
     memset(&a->latest, 0, sizeof a->latest);
-    status = search_all_nodes(a->c, &a->latest);
+    status = damaged_search_all_nodes(a->c, &a->latest);
     for (size_t i = 0; i < a->first.report.corrupt_chunks; i++)
         a->targets[i].left[0] = a->targets[i].left[1] = 0;
     STATUS_FOREACH(f, a->latest.report.files) {
@@ -300,7 +300,7 @@ static void result_print(const struct acceptance *a)
 int damaged_accept(struct context *c, bool confirmed)
 {
     struct acceptance *a = tc_calloc(1, sizeof(*a));
-    int status = search_all_nodes(c, &a->first);
+    int status = damaged_search_all_nodes(c, &a->first);
 
     a->c = c;
     if (status == 0)

@@ -350,7 +350,7 @@ STATUS_DECLARE(status_detection, STATUS_DETECTION)
     F(OPTIONAL, text, default_disks) F(OPTIONAL, list, layouts, status_layout) F(OPTIONAL, object, holder_groups, status_pg_counts) \
     F(OPTIONAL, object, holder_sets, status_holder_sets) F(OPTIONAL, flag, deletions_paused) \
     F(OPTIONAL, flag, class_commands) F(OPTIONAL, numbers, resume_awaits) \
-    F(OPTIONAL, list, classes, status_class) F(OPTIONAL, u64, unreadable_spans) \
+    F(OPTIONAL, list, classes, status_class) F(OPTIONAL, u64, unreadable_spans) F(OPTIONAL, flag, losses_acknowledged) \
     /* Its files and clients. */ \
     F(LEADER, u64, inodes) F(LEADER, u64, bytes) F(LEADER, object, trash, status_trash) F(LEADER, object, capacity, status_capacity) \
     F(OPTIONAL, object, cluster_key, status_cluster_key) F(SERVING, list, quotas_over, status_problem) \
@@ -473,6 +473,11 @@ static inline struct survival survival_from_status(const struct status_survival 
 static inline struct status_survival survival_to_status(struct survival from)
 {
     return (struct status_survival){.present = true, .zones = from.zones, .machines = from.machines, .disks = from.disks};
+}
+
+static inline bool status_corruption_is_acknowledged(const struct meta_status *leader, const struct status_node *n)
+{
+    return leader->losses_acknowledged && n->scrub.unrepaired == n->scrub.lost;
 }
 
 /* A node that is only receiving new replicas has a backlog too. */

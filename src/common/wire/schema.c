@@ -5,6 +5,7 @@
  */
 #include "common/wire/schema.h"
 
+#include "common/wire/losses.h"
 #include "common/wire/owners.h"
 #include "common/wire/retention.h"
 #include "common/wire/snapshot_diff.h"
@@ -132,6 +133,8 @@ WIRE_DEFINE(migration_report, MIGRATION_REPORT)
 WIRE_DEFINE(class_req, CLASS_REQ)
 WIRE_DEFINE(class_candidate, CLASS_CANDIDATE)
 WIRE_DEFINE(class_preview_res, CLASS_PREVIEW_RES)
+WIRE_DEFINE(loss_range, LOSS_RANGE)
+WIRE_DEFINE(loss_list, LOSS_LIST)
 WIRE_DEFINE(class_notices_req, CLASS_NOTICES_REQ)
 WIRE_DEFINE(class_notices_res, CLASS_NOTICES_RES)
 WIRE_DEFINE(cmd_class, CMD_CLASS_FIELDS)
@@ -438,6 +441,8 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_CLIENT_LIST, "CLIENT_LIST", ANY(client_req), ANY(client_list_res), NULL, RIGHT_READ},
     {MSG_CLIENT_EVICT, "CLIENT_EVICT", ANY(client_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_EVICT_PROGRESS, "EVICT_PROGRESS", ANY(evict_progress), ANY(evict_progress), NULL, RIGHT_ADMIN},
+    {MSG_LOSSES, "LOSSES", ANY(empty_msg), ANY(loss_list), NULL, RIGHT_SERVERS},
+    {MSG_LOSSES_ACKNOWLEDGE, "LOSSES_ACKNOWLEDGE", ANY(loss_list), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_CLASS_NOTICES, "CLASS_NOTICES", ANY(class_notices_req), ANY(class_notices_res), NULL, RIGHT_SERVERS},
     {MSG_HISTORY_LIST, "HISTORY_LIST", ANY(history_list_req), ANY(history_list_res), NULL, RIGHT_READ},
     {CMD_GENESIS, "CMD_GENESIS", ANY(genesis), NULL, NULL, RIGHT_SERVERS},
@@ -453,6 +458,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {CMD_TICK, "CMD_TICK", ANY(empty_msg), NULL, NULL, RIGHT_SERVERS},
     {CMD_STORE_ADMIN, "CMD_STORE_ADMIN", ANY(node_admin_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_SNAPSHOT_SWEEP, "CMD_SNAPSHOT_SWEEP", ANY(cmd_snapshot_sweep), NULL, NULL, RIGHT_SERVERS},
+    {CMD_LOSSES, "CMD_LOSSES", ANY(loss_list), NULL, NULL, RIGHT_SERVERS},
     {CMD_SALVAGE, "CMD_SALVAGE", ANY(cmd_salvage), NULL, NULL, RIGHT_SERVERS},
     {CMD_CLIENT_EVICT, "CMD_CLIENT_EVICT", ANY(client_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_MEMBERS, "CMD_MEMBERS", ANY(cmd_members), NULL, NULL, RIGHT_SERVERS},
@@ -722,6 +728,8 @@ static const struct wire_schema *const schemas[] = {
     ANY(class_req),
     ANY(class_candidate),
     ANY(class_preview_res),
+    ANY(loss_range),
+    ANY(loss_list),
     ANY(class_notices_req),
     ANY(class_notices_res),
     ANY(cmd_class),

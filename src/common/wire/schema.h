@@ -1495,7 +1495,8 @@ WIRE_DECLARE(stall, STALL)
     F(u64, newly_repaired, 89, false) /* the part of `repaired` since the last SCRUB_CLEAN */ \
     F(boolean, itemized, 90, false) /* Its replicas and fragments are complete, except in the groups of `lagging` (PROTOCOL 6.16). */ \
     F(u64s, lagging, 91, false) \
-    F(u64, lost, 92, false) /* the part of `unrepaired` that no other replica can repair */
+    F(u64, lost, 92, false) /* the part of `unrepaired` that no other replica can repair */ \
+    F(boolean, acknowledged, 93, false) /* The list of PROTOCOL 4.18 covers those chunks, and its unreadable spans. */
 WIRE_DECLARE(store_beat_req, STORE_BEAT_REQ)
 
 enum store_notes {
@@ -1541,7 +1542,8 @@ WIRE_DECLARE(gc_item, GC_ITEM)
     F(boolean, gc_more, 32, false) /* More trims are waiting, so the node sends its next heartbeat as soon as it has done these. */ \
     S(survival, promised, 36, false) /* of the placement table (PROTOCOL 6.14) */ \
     F(u64, class_notices, 40, false) /* the number of the last notice of a changed class (PROTOCOL 23.18) */ \
-    F(u64, unnoticed_ms, 42, false) /* Changes that are younger than this may cause further notices. */
+    F(u64, unnoticed_ms, 42, false) /* Changes that are younger than this may cause further notices. */ \
+    F(u64, losses, 43, false) /* the stamp of the acknowledged losses (losses.h) */
 WIRE_DECLARE(store_beat_res, STORE_BEAT_RES)
 
 #define INO_CHECK_REQ(F, S, L)                                                                 \

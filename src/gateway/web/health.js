@@ -68,7 +68,8 @@ function withLeader(status, leader) {
   const serversDown = areDown(status.members.filter(m => !m.answers && leader.members.some(o => o.id === m.id)).length,
     'metadata server');
   const full = nodesOf(leader).filter(s => s.flags.includes('full')).length;
-  const down = joined([nodesDown, serversDown].flatMap(d => d || [])), available = 'All files are available.';
+  const down = joined([nodesDown, serversDown].flatMap(d => d || [])),
+    available = leader.losses_acknowledged ? 'All files are available, apart from acknowledged losses.' : 'All files are available.';
   if (leader.history)
     return unavailable(leader.history === 'outdated' ? 'the metadata is out of date' : 'the leader is waiting for the storage nodes',
       'Files cannot be listed, read or written.', {noMetadata: true});
@@ -80,7 +81,8 @@ function withLeader(status, leader) {
     : `${percent(pgs.unavailable / pgs.total)} of the data cannot be read or written. Files can still be listed.`, {noData: true});
   if (leader.holder_groups?.unavailable)
     return unavailable(nodesDown || 'too few fragments are online', 'Some data in storage classes cannot be read.', {noData: true});
-  if (leader.unreadable_spans) return unavailable('stripes have lost too many fragments', 'Parts of some files cannot be read.');
+  if (leader.unreadable_spans && !leader.losses_acknowledged)
+    return unavailable('stripes have lost too many fragments', 'Parts of some files cannot be read.');
   if (leader.refuses_new) return {kind: 'error', badge: 'Full', title: 'Files cannot be created: the metadata servers are out of space',
     detail: 'Existing files can still be read and deleted.'};
   if (pgs.full ?? full > leader.n - leader.w)
@@ -104,7 +106,7 @@ function withLeader(status, leader) {
     detail: available};
   if (status.verdict !== 'healthy') return {kind: 'ok', title: 'Available, but not redundant',
     detail: `${available} The cluster cannot survive the failure of a machine, because ${status.tolerance.summary}.`};
-  return {kind: 'ok', title: 'Healthy', detail: 'All files are available, and any one machine can fail.'};
+  return {kind: 'ok', title: 'Healthy', detail: `${available.slice(0, -1)}, and any one machine can fail.`};
 }
 
 // Returns {kind, title, detail, badge, noMetadata, noData, noGateway}. A healthy cluster has no badge.

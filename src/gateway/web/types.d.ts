@@ -65,6 +65,7 @@ interface Leader {
   members: {id: number, lag: number}[], capacity: Capacity, snapshots?: {mirrors?: Mirror[]},
   pgs: {total: number, degraded: number, unavailable: number, moving: number, full?: number},
   holder_groups?: {unavailable: number, degraded: number}, classes?: StorageClass[], unreadable_spans?: number,
+  losses_acknowledged?: boolean,
   protection?: {problems: {code: string}[]},
   backup?: {copies: number, time: number, current: boolean, interval_s: number},
 }

@@ -15,6 +15,7 @@
 #include "common/wire/class_admin.h"
 #include "common/wire/clients.h"
 #include "common/wire/clock.h"
+#include "common/wire/losses.h"
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
 #include "common/wire/retention.h"
@@ -192,6 +193,8 @@ static char *describe(struct meta_server *s, const struct request *q)
         return describe_replication(q->msg);
     case MSG_SALVAGE_ACCEPT:
         return tc_strdup("accept the restored metadata");
+    case MSG_LOSSES_ACKNOWLEDGE:
+        return tc_strdup("acknowledge the lost data");
     case MSG_CLIENT_EVICT:
         return tc_asprintf("evict client session %" PRIu64, ((const struct client_req *)q->msg)->session);
     case MSG_CLOCK_CHANGE:

@@ -14,6 +14,7 @@
 #include "meta/fsm/fsm_recovery.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/fsm_salvage.h"
+#include "meta/nodes/losses.h"
 #include "meta/owners/owners.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/versions.h"
@@ -310,6 +311,7 @@ static int op_level(struct fsm *f, const struct cmd_level *cmd)
     X(MSG_STORE_REGISTER, store_register_req, op_store_register) \
     X(CMD_ABANDON_NODES,  abandon_nodes,      op_abandon_nodes) \
     X(CMD_SALVAGE,        cmd_salvage,        op_salvage) \
+    X(CMD_LOSSES,         loss_list,          op_losses) \
     X(CMD_REPLICATION,    replication_req,    op_replication) \
     X(CMD_CLASS,          cmd_class,          op_class) \
     X(CMD_LAYOUTS,        cmd_layouts,        op_layouts) \

@@ -19,6 +19,7 @@
 #include "common/wire/schedule.h"
 #include "common/wire/poll_sizes.h"
 #include "meta/replica/replica_probes.h"
+#include "meta/nodes/losses.h"
 #include "meta/nodes/server_abandon.h"
 #include "meta/server/server_backup.h"
 #include "meta/snapshot/files_of.h"
@@ -199,6 +200,10 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
         break;
     case MSG_SALVAGE_ACCEPT:
         salvage_accept_request(s, q);
+        break;
+    case MSG_LOSSES:
+    case MSG_LOSSES_ACKNOWLEDGE:
+        losses_request(s, q);
         break;
     case MSG_STORE_BEAT:
         store_beat(s, q);
@@ -384,7 +389,7 @@ static void bad_message(struct meta_server *s, uint64_t peer, const struct wire_
 
 static bool for_storage_nodes(uint16_t type)
 {
-    if (type == MSG_CLOCK || type == MSG_CLOCK_CHANGE || type == MSG_CLASS_NOTICES)
+    if (type == MSG_CLOCK || type == MSG_CLOCK_CHANGE || type == MSG_CLASS_NOTICES || type == MSG_LOSSES || type == MSG_LOSSES_ACKNOWLEDGE)
         return false;
     return type >= MSG_WRITE && type != MSG_SCRUB && type != MSG_BACKUP && type != MSG_RISK_SCAN && type != MSG_ABANDON_NODES &&
            type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT && type != MSG_FILES_OF && type != MSG_SECRETS && type != MSG_POLL_SIZES &&

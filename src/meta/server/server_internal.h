@@ -221,6 +221,7 @@ struct lead {
     } shortage; /* server_shortage.c */
     struct proposal node_admin;
     struct proposal evict;         /* server_clients.c */
+    struct proposal losses;        /* server_losses.c */
     struct proposal settings;      /* server_settings.c */
     struct newcomer *newcomers;    /* server_node_replacement.c; NULL: none so far */
     struct proposal take_back;     /* reinstates a replaced storage node ... */
@@ -271,6 +272,7 @@ struct meta_store {
     uint64_t newly_repaired, lost;
     struct lagging lagging; /* If it is `itemized`, the node counts in all other groups (server_lagging.h). */
     bool itemized;
+    bool acknowledged;      /* as in its last heartbeat */
     char *key_trouble;     /* as in its last heartbeat, or NULL */
     uint64_t outgrown_at;  /* when it last asked to register with a version that is too old for the cluster */
     uint32_t scrub_permille, aside;

@@ -14,6 +14,7 @@
 #include "common/store/space_marks.h"
 #include "meta/jobs/job.h"
 #include "meta/server/server_backup.h"
+#include "meta/nodes/losses.h"
 #include "meta/nodes/server_lagging.h"
 #include "meta/nodes/server_promises.h"
 #include "meta/nodes/server_shared_devices.h"
@@ -325,6 +326,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     h->newly_repaired = req->newly_repaired;
     h->unrepaired = req->unrepaired;
     lagging_take_beat(h, req);
+    h->acknowledged = req->acknowledged;
     free(h->key_trouble);
     h->key_trouble = req->key_trouble.n ? text_to_utf8(req->key_trouble.p, MIN(req->key_trouble.n, KEY_TROUBLE_MAX)) : NULL;
     h->scrubbed = req->scrubbed;
@@ -354,6 +356,7 @@ void store_beat(struct meta_server *s, const struct request *q)
         placement_ready(s);
     }
     reclassify_beat(s, &res);
+    res.losses = fsm_losses_stamp(s->fsm);
     res.sharing = sharing(s, h);
     res.draining = st->admin == STORE_DRAIN;
     promises_beat(s, &res);

@@ -16,6 +16,7 @@
 #include "meta/class/migration.h"
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_backup.h"
+#include "meta/nodes/losses.h"
 #include "meta/nodes/server_capacity.h"
 #include "meta/nodes/server_lagging.h"
 #include "meta/nodes/server_promises.h"
@@ -162,7 +163,7 @@ static void add_health(struct meta_server *s, const struct fsm_store *st, const 
         n->drain = (struct status_drain){.present = true, .of = h->drain_of, .since_ms = (env_now(s->env) - h->drain_at) / NS_PER_MS};
 }
 
-static void check_node(struct meta_status *d, const struct status_node *n)
+static void check_node(struct meta_status *d, const struct status_node *n, bool acknowledged)
 {
     if (n->state == NODE_DOWN)
         problem_add(d, PROBLEM_NODE_DOWN, n->node, "storage node %u (%s) is down", n->node, n->endpoint);
@@ -172,7 +173,7 @@ static void check_node(struct meta_status *d, const struct status_node *n)
         problem_add(d, PROBLEM_NODE_CATCHING_UP, n->node, "storage node %u is catching up", n->node);
     if (n->scrub.unrepaired)
         problem_add(d, PROBLEM_NODE_CORRUPT, n->node, "storage node %u has %" PRIu64 " corrupt chunks that could not be repaired", n->node,
-                    n->scrub.unrepaired);
+                    n->scrub.unrepaired)->severity = acknowledged && n->scrub.unrepaired == n->scrub.lost ? SEVERITY_INFO : SEVERITY_ERROR;
     if (n->kept_chunks)
         problem_add(d, PROBLEM_NODE_KEEPS_CHUNKS, n->node, "storage node %u keeps %" PRIu64 " chunks whose current replicas are corrupt or "
                     "incomplete", n->node, n->kept_chunks);
@@ -210,7 +211,7 @@ static void add_node(struct meta_server *s, struct meta_status *d, const struct 
     }
     n->state = state_of(s, st, n->silent_ms);
     n->mute_to = n->state == NODE_UP ? count_mute(s, st->store) : 0;
-    check_node(d, n);
+    check_node(d, n, h && h->acknowledged);
 }
 
 static void add_nodes(struct meta_server *s, struct meta_status *d)
@@ -337,6 +338,7 @@ static void add_features(struct meta_server *s, struct meta_status *d)
 
     capacity_status(s, d);
     migration_status(s, d);
+    losses_status(s, d);
     keys_status(s, d);
     quotas_status(s, d);
     expiry_problems(s, d);

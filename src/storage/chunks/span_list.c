@@ -238,6 +238,8 @@ struct scan {
     struct row_key keys[SPAN_PAGE_MAX];
     struct row_summary chunks[SPAN_PAGE_MAX]; /* if the rows are those of chunks */
     struct tallies tallies;                   /* of a count */
+    bool (*test)(const void *arg, uint64_t ino, uint32_t span);
+    const void *arg;
     uint32_t n;
     int status;
 };
@@ -312,6 +314,33 @@ static void count_run(void *scan)
     }
     sc->status = kv_iter_error(it);
     kv_iter_free(it);
+}
+
+/* Counts the entries that fail the test, up to the first. */
+static void test_run(void *scan)
+{
+    struct scan *sc = scan;
+    struct kv_iter *it = kv_iter_new(sc->kv, sc->snapshot, key_slice(&sc->from), key_slice(&sc->to));
+
+    for (; !sc->n && kv_iter_valid(it); kv_iter_next(it)) {
+        const struct slice key = kv_iter_key(it);
+
+        if (key.len == ENTRY_KEY_BYTES && entry_decode(0, 0, kv_iter_value(it)).error == SPAN_UNREADABLE)
+            sc->n += !sc->test(sc->arg, key_field_get(key.data + 2, 8), (uint32_t)key_field_get(key.data + 10, 4));
+    }
+    sc->status = kv_iter_error(it);
+    kv_iter_free(it);
+}
+
+bool span_list_all_unreadable(struct fiber *f, struct span_list *l, bool (*test)(const void *arg, uint64_t ino, uint32_t span),
+                              const void *arg)
+{
+    struct scan *sc = scan_new(f, l, (struct row_key){"we", 2}, (struct row_key){"wf", 2});
+
+    /* The finder may close the list during the scan. */
+    sc->test = test;
+    sc->arg = arg;
+    return scan_job(f, &(struct span_list){.cs = l->cs}, sc, test_run) == 0 && !sc->n;
 }
 
 int span_list_count(struct fiber *f, struct span_list *l)

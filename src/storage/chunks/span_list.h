@@ -91,6 +91,9 @@ bool span_list_rewind(struct span_list *l, uint64_t now);
 /* The tallies are zero until this has succeeded once. */
 TC_MUST_CHECK int span_list_count(struct fiber *f, struct span_list *l);
 struct span_tally span_list_tally(const struct span_list *l, uint64_t class_id);
+/* Whether @test holds for each entry with SPAN_UNREADABLE. It runs on a disk thread, so @arg must not change until this returns. */
+bool span_list_all_unreadable(struct fiber *f, struct span_list *l, bool (*test)(const void *arg, uint64_t ino, uint32_t span),
+                              const void *arg);
 uint64_t span_tally_bytes(const struct span_tally *t); /* in all queues */
 /* Returns the blocks, live or retained, whose bytes this node has of a chunk. */
 uint32_t span_list_measure(struct fiber *f, struct span_list *l, struct chunk_key key);

@@ -509,6 +509,7 @@ static void tick(struct env_timer *t)
     if (s->fatal_told)
         return;
     next = MIN(next, patients_run(c));
+    losses_tick(c);
     if (may_scrub(s)) {
         if (!c->begun) {
             c->begun = c->ended = leader_time(s); /* a new store: nothing is old yet */
@@ -701,6 +702,7 @@ void scrub_beat(struct storage_server *s, struct store_beat_req *req)
     req->newly_repaired = req->repaired - MIN(req->repaired, c->reviewed);
     req->unrepaired = c->n_failed;
     req->lost = c->n_lost;
+    req->acknowledged = losses_are_acknowledged(c);
     req->scrubbed = c->ended;
     req->scrub_permille = scrub_permille(s);
 }
@@ -734,6 +736,7 @@ void scrub_close(struct storage_server *s)
     patients_free(c);
     durable_fini(&c->file);
     buf_unref(c->saving);
+    free(c->losses.list.ranges.items);
     free(c->verified);
     free(c);
     s->scrub = NULL;

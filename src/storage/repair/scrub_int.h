@@ -4,9 +4,11 @@
  *
  *   scrub.c         the walk over all that this store has, on a timer and on request; what is kept of it
  *   scrub_repair.c  chunks found damaged, by whomever, until they are whole again
+ *   scrub_losses.c  whether those that are lost have been acknowledged
  */
 #pragma once
 
+#include "common/wire/losses.h"
 #include "storage/server/server_int.h"
 
 struct patient;
@@ -24,6 +26,15 @@ struct walk { /* one pass over the store */
     uint64_t chunks, bytes, dropped, trimmed;
 };
 
+struct loss_review {
+    struct loss_list list;
+    uint64_t newest;     /* the leader's stamp */
+    uint64_t spans;      /* the number of unreadable spans at the last review */
+    uint64_t recheck_at;
+    struct patient *at;  /* the next patient to be reviewed */
+    bool running, changed, covered;
+};
+
 struct scrub {
     struct storage_server *s;
     struct env_timer timer;
@@ -36,6 +47,7 @@ struct scrub {
     uint32_t n_healing, n_failed;
     uint32_t n_lost;     /* of the failed patients */
     uint32_t *undecided; /* for each placement group, its failed patients that are not lost; NULL before the first */
+    struct loss_review losses;
     bool checkpoint_wanted;    /* A repair has failed since the last checkpoint that was requested for that reason. */
     uint64_t checkpoint_after; /* The next one is not requested before this time. */
     /* kept on disk */
@@ -56,3 +68,9 @@ struct scrub {
 uint64_t patients_run(struct scrub *c);
 uint32_t patients_count(const struct scrub *c);
 void patients_free(struct scrub *c);
+/* Whether c->losses.list covers every patient that is lost. */
+bool patients_are_acknowledged(struct fiber *f, struct scrub *c);
+
+/* scrub_losses.c */
+void losses_tick(struct scrub *c);
+bool losses_are_acknowledged(const struct scrub *c);

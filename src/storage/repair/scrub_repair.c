@@ -52,6 +52,7 @@ struct patient {
     bool lost;   /* All replicas have answered since the last corruption, and none could repair it. A later outage does not undo that. */
     bool disturbed; /* More may have become corrupt since the leader was asked, so its answer proves nothing. */
     uint64_t delay;
+    uint64_t found_under; /* the stamp of the acknowledged losses when more of it was found corrupt, which they therefore do not cover */
     uint64_t place[2]; /* its key in c->waiting: when it is due, and its turn, both big-endian; all zero if it is not there */
     uint64_t accepted_until; /* The operator has accepted the surviving versions for an attempt that starts before this time. */
     struct {            /* What the leader said after the loss. It is void if more may have been lost since. */
@@ -105,11 +106,14 @@ static void count_failure(const struct patient *p, int step)
     ASSERT(p->key.pg < c->s->map->pg_count);
     c->n_failed += (uint32_t)step;
     *(p->lost ? &c->n_lost : &c->undecided[p->key.pg]) += (uint32_t)step;
+    c->losses.changed = c->losses.changed || p->lost;
     ASSERT(c->n_lost <= c->n_failed);
 }
 
 static void set_lost(struct patient *p, bool lost)
 {
+    if (p->lost == lost)
+        return;
     count_failure(p, -1);
     p->lost = lost;
     count_failure(p, 1);
@@ -125,6 +129,8 @@ static void patient_free(struct patient *p)
     c->n_healing -= p->busy;
     count_failure(p, -1);
     unschedule(p);
+    if (c->losses.at == p)
+        c->losses.at = p->hh.next;
     HASH_DEL(c->patients, p);
     DL_DELETE(file->patients, p);
     free(p);
@@ -424,6 +430,11 @@ void scrub_damaged(struct storage_server *s, const struct chunk_key *key)
     (void)admit(s, key, false);
 }
 
+static bool is_served(const struct storage_server *s, const struct chunk_key *key)
+{
+    return s->map && key->pg < s->map->pg_count && s->map->pgs && map_is_c1(&s->map->pgs[key->pg], s->id.store);
+}
+
 void scrub_newly_damaged(struct storage_server *s, const struct chunk_key *key)
 {
     struct patient *p = patient_find(s, key);
@@ -433,7 +444,26 @@ void scrub_newly_damaged(struct storage_server *s, const struct chunk_key *key)
         p->heal.accepted = false;
         set_lost(p, false);
     }
-    scrub_damaged(s, key);
+    p = admit(s, key, false);
+    if (p && !heal_is_recording(&p->heal) && is_served(s, key)) /* A new replica only records what the others have lost. */
+        p->found_under = p->c->losses.newest;
+}
+
+bool patients_are_acknowledged(struct fiber *f, struct scrub *c)
+{
+    const struct loss_list *list = &c->losses.list;
+    bool all = true;
+
+    for (c->losses.at = c->n_lost ? c->patients : NULL; c->losses.at && all;) {
+        const struct patient *p = c->losses.at;
+
+        all = !p->lost || !p->failed || (p->found_under != list->stamp && loss_list_overlaps(list, p->key.ino, p->key.index, p->key.index));
+        c->losses.at = p->hh.next;
+        work_count(WORK_ITEMS, 1);
+        all = all && fiber_yield(f) == 0;
+    }
+    c->losses.at = NULL;
+    return all;
 }
 
 void scrub_list_lagging(const struct storage_server *s, struct lagging *to)

@@ -499,5 +499,6 @@ void handle_accept_chunks(struct request *q);
 void scrub_retry(struct storage_server *s, const struct chunk_key *key);
 void handle_supply_blocks(struct request *q); /* supply.c */
 void scrub_beat(struct storage_server *s, struct store_beat_req *req);
+void scrub_on_beat(struct storage_server *s, const struct store_beat_res *res);
 uint32_t scrub_permille(const struct storage_server *s);
 void handle_scrub(struct request *q);

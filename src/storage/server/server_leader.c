@@ -572,6 +572,7 @@ static void beat_on_reply(struct rpc_call *c, const struct rpc_reply *reply)
         recovery_set_promised(s, res.promised);
         server_gc_take(s, &res);
         finder_on_beat(s, &res);
+        scrub_on_beat(s, &res);
         beat_later(s, res.unknown);
     } else {
         beat_later(s, false);

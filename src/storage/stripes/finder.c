@@ -318,6 +318,23 @@ static void start(struct finder *d)
     env_timer_set(d->s->env, &d->start, env_now(d->s->env));
 }
 
+uint64_t finder_unreadable_spans(const struct storage_server *s)
+{
+    const struct span_list *list = s->stripes && s->stripes->finder ? s->stripes->finder->list : NULL;
+
+    return list ? span_list_tally(list, SPAN_ALL_CLASSES).errors[SPAN_UNREADABLE] : 0;
+}
+
+static bool is_acknowledged(const void *list, uint64_t ino, uint32_t span)
+{
+    return loss_list_overlaps(list, ino, span * SPAN_CHUNKS, span * SPAN_CHUNKS + SPAN_CHUNKS - 1);
+}
+
+bool finder_spans_are_acknowledged(struct fiber *f, struct storage_server *s, const struct loss_list *list)
+{
+    return !s->stripes->finder->list || span_list_all_unreadable(f, s->stripes->finder->list, is_acknowledged, list);
+}
+
 void finder_note(struct storage_server *s, uint64_t ino, uint32_t span)
 {
     if (s->stripes->finder->list)

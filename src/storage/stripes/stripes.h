@@ -2,6 +2,7 @@
 /* What the rest of a storage node sees of stripes (PROTOCOL 23.7). In a cluster without classes, nothing here has any work. */
 #pragma once
 
+#include "common/wire/losses.h"
 #include "storage/chunks/chunk_fragments.h"
 #include "storage/server/server_int.h"
 #include "storage/stripes/shifts.h"
@@ -53,6 +54,9 @@ void finder_write_served(struct storage_server *s, uint32_t bytes, uint64_t ns);
 bool finder_has_writers(const struct storage_server *s); /* whether clients are sending it small writes */
 /* Puts a span on this node's work list, so that an encoder looks at it. */
 void finder_note(struct storage_server *s, uint64_t ino, uint32_t span);
+/* The listed spans that have a stub without a readable stripe, and whether each has a chunk in @list. */
+uint64_t finder_unreadable_spans(const struct storage_server *s);
+bool finder_spans_are_acknowledged(struct fiber *f, struct storage_server *s, const struct loss_list *list);
 /* Lists a chunk whose bytes a rejoining node has kept as if it had copied them, because it may have missed their SEAL. */
 void finder_note_kept(struct storage_server *s, const struct chunk_key *key);
 
