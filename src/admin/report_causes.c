@@ -24,7 +24,7 @@ static const struct rule {
     {PROBLEM_NODE_REPAIRED, true, {NODE_FAILURES, PROBLEM_NODE_SMART_FAILING, PROBLEM_NODE_QUARANTINE}},
     {PROBLEM_NODE_INDEX_GAPS, true, {NODE_FAILURES}},
     {PROBLEM_NODE_QUARANTINE, true, {NODE_FAILURES}},
-    {PROBLEM_NODE_CATCHING_UP, true, {NODE_FAILURES, PROBLEM_NODE_INDEX_GAPS}},
+    {PROBLEM_NODE_CATCHING_UP, true, {NODE_FAILURES, PROBLEM_NODE_INDEX_GAPS, PROBLEM_NODE_LINK_DOWN}},
     {PROBLEM_NODE_CATCHING_UP, false, {PROBLEM_PGS_MOVING, PROBLEM_HOLDERS_MOVING}},
     {PROBLEM_SERVER_LINK_DOWN, true, {PROBLEM_SERVER_DISK_HUNG, PROBLEM_SERVER_OLD_VERSION, PROBLEM_SERVER_FAILED, PROBLEM_SERVER_FULL}},
     {PROBLEM_SERVER_LAGGING, true, {PROBLEM_SERVER_DISK_HUNG, PROBLEM_SERVER_FAILED, PROBLEM_SERVER_FULL, PROBLEM_SERVER_DOWN}},
@@ -96,6 +96,20 @@ static const struct status_problem *first_with_key_file(const struct search *s, 
     return NULL;
 }
 
+/* The nodes at both ends report a broken link, and each names both. */
+static const struct status_problem *first_with_link(const struct search *s, const struct status_problem *p)
+{
+    const char *own = endpoint_of(s->r->leader, p);
+
+    for (const struct status_problem *c = s->first; own && c < p; c++) {
+        const char *other = c->code == PROBLEM_NODE_LINK_DOWN ? endpoint_of(s->r->leader, c) : NULL;
+
+        if (other && strstr(c->cure, own) && strstr(p->cure, other))
+            return c;
+    }
+    return NULL;
+}
+
 /* The daemons of a machine that has stopped are one problem, which is that of the first. */
 static const struct status_problem *first_on_silent_machine(const struct search *s, const struct status_problem *p)
 {
@@ -134,6 +148,8 @@ static const struct status_problem *direct_cause(const struct search *s, const s
         return cause_of_risk(s, p);
     if (p->code == PROBLEM_SERVER_KEY_FILE || p->code == PROBLEM_NODE_KEY_FILE)
         return first_with_key_file(s, p);
+    if (p->code == PROBLEM_NODE_LINK_DOWN)
+        return first_with_link(s, p);
     if (p->code == PROBLEM_NODE_CORRUPT && n && n->scrub.lost == n->scrub.unrepaired)
         return find(s, p, CODES(PROBLEM_DATA_LOST), NULL);
     if (strncmp(p->cure, CURE_AS_FOR_CLUSTER, strlen(CURE_AS_FOR_CLUSTER)) == 0)

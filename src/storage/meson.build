@@ -85,6 +85,7 @@ storage_lib = static_library('tc_storage', files(
   'server/server_unclean.c',
   'server/server_leader.c',
   'server/server_lost.c',
+  'server/server_peer_watch.c',
   'server/server_refused.c',
   'server/server_relay.c',
   'server/server_space.c',

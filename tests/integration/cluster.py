@@ -140,9 +140,14 @@ def free_ports(n):
     raise RuntimeError('no free ports')
 
 
+# These warnings are about the past. They last an hour, or until `tercet clean`, and the tests of the advice check them.
+AFTERMATH = {'expired_early', 'node_quarantine', 'server_quarantine', 'node_repaired'}
+ROUTINE = {'pgs_moving', 'holders_moving', 'node_catching_up'}  # Even as notices, these mean that data is still being copied.
+
+
 def is_ongoing(problem):
-    """Whether it is an error or a warning about the present. The warning about an early expiry lasts an hour, which no test waits for."""
-    return problem.get('severity') != 'info' and problem.get('code') != 'expired_early'
+    """Whether it is an error or a warning about the present, or work that has not finished."""
+    return problem.get('code') in ROUTINE or problem.get('severity') != 'info' and problem.get('code') not in AFTERMATH
 
 
 def wait_until(what, fn, timeout=30, every=None):

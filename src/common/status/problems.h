@@ -103,6 +103,7 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_NODE_UNREACHABLE, "node_unreachable", STORAGE, WARNING, \
       "on that host, check that the endpoint's name does not resolve to 127.0.0.1 or 127.0.1.1 in /etc/hosts, and that no firewall " \
       "blocks the port; until then, no new data is placed on the node") \
+    P(PROBLEM_NODE_LINK_DOWN, "node_link_down", STORAGE, WARNING, NULL) \
     P(PROBLEM_NODE_SAME_ADDRESS, "node_same_address", STORAGE, WARNING, \
       "give each node its own endpoint in the configuration on every host, then start the one that is down") \
     P(PROBLEM_NODE_EMPTY, "node_empty", STORAGE, WARNING, NULL) \

@@ -1496,8 +1496,12 @@ WIRE_DECLARE(stall, STALL)
     F(boolean, itemized, 90, false) /* Its replicas and fragments are complete, except in the groups of `lagging` (PROTOCOL 6.16). */ \
     F(u64s, lagging, 91, false) \
     F(u64, lost, 92, false) /* the part of `unrepaired` that no other replica can repair */ \
-    F(boolean, acknowledged, 93, false) /* The list of PROTOCOL 4.18 covers those chunks, and its unreadable spans. */
+    F(boolean, acknowledged, 93, false) /* The list of PROTOCOL 4.18 covers those chunks, and its unreadable spans. */ \
+    F(u64s, silent_peers, 94, false) /* up to SILENT_PEERS_MAX nodes that have stopped answering it */
 WIRE_DECLARE(store_beat_req, STORE_BEAT_REQ)
+
+#define SILENT_PEERS_MAX 8u
+#define PEER_PROBE_MS 3000u /* between two tests of such a node */
 
 enum store_notes {
     STORE_WRITE_WAITS = 1 << 0,     /* It has just refused a client's write for lack of space. */

@@ -273,6 +273,7 @@ struct meta_store {
     struct lagging lagging; /* If it is `itemized`, the node counts in all other groups (server_lagging.h). */
     bool itemized;
     bool acknowledged;      /* as in its last heartbeat */
+    uint64_t silent_peers[SILENT_PEERS_MAX]; /* likewise; the unused ones are 0 */
     char *key_trouble;     /* as in its last heartbeat, or NULL */
     uint64_t outgrown_at;  /* when it last asked to register with a version that is too old for the cluster */
     uint32_t scrub_permille, aside;

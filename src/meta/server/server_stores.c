@@ -327,6 +327,8 @@ void store_beat(struct meta_server *s, const struct request *q)
     h->unrepaired = req->unrepaired;
     lagging_take_beat(h, req);
     h->acknowledged = req->acknowledged;
+    for (uint32_t i = 0; i < SILENT_PEERS_MAX; i++)
+        h->silent_peers[i] = i < req->silent_peers.n ? req->silent_peers.items[i] : 0;
     free(h->key_trouble);
     h->key_trouble = req->key_trouble.n ? text_to_utf8(req->key_trouble.p, MIN(req->key_trouble.n, KEY_TROUBLE_MAX)) : NULL;
     h->scrubbed = req->scrubbed;

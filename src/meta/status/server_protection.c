@@ -7,6 +7,7 @@
 #include <inttypes.h>
 
 #include "common/base/timestamp.h"
+#include "common/base/units.h"
 #include "common/wire/schedule.h"
 #include "meta/nodes/server_shortage.h"
 
@@ -40,7 +41,7 @@ static void check_node(struct meta_status *d, uint32_t node, const struct meta_s
                     "since %s", node, format_time(h->scrubbed, when));
     if (h->newly_repaired)
         problem_add(d, PROBLEM_NODE_REPAIRED, node, "storage node %" PRIu32 " has repaired %" PRIu64 " corrupt block%s, which may be a sign "
-                    "of a failing disk", node, h->newly_repaired, h->newly_repaired == 1 ? "" : "s")
+                    "of a failing disk", node, h->newly_repaired, plural(h->newly_repaired))
             ->severity = h->newly_repaired > REPAIRS_TOLERATED ? SEVERITY_WARNING : SEVERITY_INFO;
     if (h->key_trouble)
         problem_add(d, PROBLEM_NODE_KEY_FILE, node, "storage node %" PRIu32 " could not restart with its key file: %s", node,
@@ -53,11 +54,27 @@ static void check_node(struct meta_status *d, uint32_t node, const struct meta_s
                     "cannot reserve space for that", node);
 }
 
+/* A peer that has just come back has not been tested since. One that the leader cannot reach either has a problem of its own. */
+static void check_links(struct meta_server *s, struct meta_status *d, const struct fsm_store *st, const struct meta_store *h)
+{
+    for (uint32_t i = 0; i < SILENT_PEERS_MAX && h->silent_peers[i]; i++) {
+        const struct fsm_store *peer = fsm_store(s->fsm, h->silent_peers[i]);
+        const struct meta_store *other = peer && store_up(s, peer->store) ? store_find_health(s, peer->store) : NULL;
+
+        if (!other || uptime_of_store(s, other).since_ms < 3 * PEER_PROBE_MS || !other->seen.up || !store_reached(other))
+            continue;
+        problem_add(d, PROBLEM_NODE_LINK_DOWN, st->node, "storage node %" PRIu32 " cannot reach storage node %" PRIu32 ", so they cannot "
+                    "repair each other's data", st->node, peer->node)
+            ->cure = status_format(&d->pool, "check the network and firewall between %s and %s", st->endpoint, peer->endpoint);
+        return;
+    }
+}
+
 static void check_absent(struct meta_server *s, struct meta_status *d, uint32_t node, const struct meta_store *h)
 {
     struct status_problem *p;
 
-    if (!h || !h->outgrown_at || env_now(s->env) - h->outgrown_at >= OUTGROWN_NS)
+    if (!h->outgrown_at || env_now(s->env) - h->outgrown_at >= OUTGROWN_NS)
         return;
     p = problem_add(d, PROBLEM_NODE_OLD_VERSION, node, "storage node %" PRIu32 " is running, but its version is too old for this cluster",
                     node);
@@ -74,10 +91,14 @@ void protection_status(struct meta_server *s, struct meta_status *d)
     d->protection.present = true;
     check_paused(s, d);
     for (uint32_t i = 0; i < n; i++) {
-        if (st[i].state != STORE_REPLACED && store_up(s, st[i].store))
-            check_node(d, st[i].node, store_find_health(s, st[i].store));
-        else if (st[i].state != STORE_REPLACED)
-            check_absent(s, d, st[i].node, store_find_health(s, st[i].store));
+        const struct meta_store *h = st[i].state == STORE_REPLACED ? NULL : store_find_health(s, st[i].store);
+
+        if (h && store_up(s, h->id)) {
+            check_node(d, st[i].node, h);
+            check_links(s, d, &st[i], h);
+        } else if (h) {
+            check_absent(s, d, st[i].node, h);
+        }
     }
     replacement_duplicates(s, d);
     early_expiry_status(s, d);

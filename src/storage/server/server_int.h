@@ -149,6 +149,17 @@ struct stranger { /* who asked for another store */
     uint64_t peer, told; /* when it was logged */
 };
 
+struct peer_watch { /* server_peer_watch.c */
+    struct watched_peer {
+        uint64_t store;
+        uint32_t failures; /* of tests in a row */
+    } peers[SILENT_PEERS_MAX];
+    uint64_t reported[SILENT_PEERS_MAX];
+    uint64_t probe_at;
+    uint32_t n;
+    bool running;
+};
+
 struct storage_server {
     struct env *env;
     struct vfs *vfs;
@@ -269,6 +280,7 @@ struct storage_server {
     uint64_t read_blocks; /* asked for in answers being made */
     struct store_counts stats;
     struct summary summary;
+    struct peer_watch watch;
 };
 
 /* server.c */
@@ -313,6 +325,9 @@ void backups_close(struct storage_server *s);
 void backups_beat(struct storage_server *s, struct store_beat_req *req); /* after scrub_beat() */
 const struct backup_list *backups_held(const struct storage_server *s);
 void handle_backup(struct request *q);
+
+/* server_peer_watch.c */
+void peer_watch_beat(struct storage_server *s, struct store_beat_req *req);
 
 /* server_shipped_log.c */
 void log_receiver_open(struct storage_server *s); /* blocking */

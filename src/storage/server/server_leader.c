@@ -673,6 +673,7 @@ static void send_beat(struct storage_server *s)
     req.aside = server_quarantined(s).n;
     req.aside_bytes = server_quarantined(s).bytes;
     clock_beat(s, &req);
+    peer_watch_beat(s, &req);
     env_secrets(s->env, false, &secrets);
     req.key_trouble = wire_str_of(secrets.unusable ? secrets.unusable : "");
     req.ready.items = ready;
