@@ -87,6 +87,8 @@ bool report_refused(const struct report *r);
 #define CURE_AS_FOR_CLUSTER "add disks or delete files, as suggested for the cluster"
 
 void report_storage(struct report *r);
+/* The steps that put a node on a new disk, as a clause. */
+const char *report_replace_disk(struct report *r, const struct status_node *n);
 /* Storage nodes that are registered at one address. It adds the problems, and returns a new list of them with `endpoint` and `nodes`. */
 json_t *report_same_address(struct report *r);
 void report_space(struct report *r);

@@ -86,25 +86,21 @@ static bool on_one_host(const struct meta_status *leader, const struct status_pr
     return x && y && endpoint_same_host(x, y);
 }
 
-/* The daemons of a host share its key file. */
-static const struct status_problem *first_with_key_file(const struct search *s, const struct status_problem *p)
+/* The daemons of a host share its key file and its clock. */
+static const struct status_problem *first_on_host(const struct search *s, const struct status_problem *p, enum problem_code other)
 {
     for (const struct status_problem *c = s->first; c < p; c++) {
-        if ((c->code == PROBLEM_SERVER_KEY_FILE || c->code == PROBLEM_NODE_KEY_FILE) && on_one_host(s->r->leader, c, p))
+        if ((c->code == p->code || c->code == other) && on_one_host(s->r->leader, c, p))
             return c;
     }
     return NULL;
 }
 
-/* The nodes at both ends report a broken link, and each names both. */
+/* The nodes at both ends report a broken link. */
 static const struct status_problem *first_with_link(const struct search *s, const struct status_problem *p)
 {
-    const char *own = endpoint_of(s->r->leader, p);
-
-    for (const struct status_problem *c = s->first; own && c < p; c++) {
-        const char *other = c->code == PROBLEM_NODE_LINK_DOWN ? endpoint_of(s->r->leader, c) : NULL;
-
-        if (other && strstr(c->cure, own) && strstr(p->cure, other))
+    for (const struct status_problem *c = s->first; c < p; c++) {
+        if (c->code == PROBLEM_NODE_LINK_DOWN && c->subject.id == p->node && c->node == p->subject.id)
             return c;
     }
     return NULL;
@@ -147,7 +143,9 @@ static const struct status_problem *direct_cause(const struct search *s, const s
     if (p->code == PROBLEM_AT_RISK)
         return cause_of_risk(s, p);
     if (p->code == PROBLEM_SERVER_KEY_FILE || p->code == PROBLEM_NODE_KEY_FILE)
-        return first_with_key_file(s, p);
+        return first_on_host(s, p, p->code == PROBLEM_NODE_KEY_FILE ? PROBLEM_SERVER_KEY_FILE : PROBLEM_NODE_KEY_FILE);
+    if (p->code == PROBLEM_CLOCK_OFFSET)
+        return first_on_host(s, p, p->code);
     if (p->code == PROBLEM_NODE_LINK_DOWN)
         return first_with_link(s, p);
     if (p->code == PROBLEM_NODE_CORRUPT && n && n->scrub.lost == n->scrub.unrepaired)

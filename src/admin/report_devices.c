@@ -30,10 +30,12 @@ void report_smart(struct report *r, const struct status_node *n)
         return;
     p = problem_add(r, PROBLEM_NODE_SMART_FAILING, n->node, "storage node %u (%s) may soon lose its %s: SMART reports a failure of %s",
                     n->node, n->endpoint, only_fast ? "fast device" : "disk", names);
-    p->cure = report_text(r, "on %s, check `smartctl -a %s`. Before you replace that disk, %s", report_host(n->endpoint, host), devices,
-                          only_fast ? "move the journal and index off it with `tercet node fast`"
-                                    : report_text(r, "move the data off it with `tercet node drain %u`, or confirm with `tercet ok-to-stop "
-                                                  "storage.%u` that the node can be stopped", n->node, n->node));
+    if (only_fast)
+        p->cure = report_text(r, "on %s, check `smartctl -a %s`. Before you replace that disk, move the journal and index off it with "
+                              "`tercet node fast %u DIR`", report_host(n->endpoint, host), devices, n->node);
+    else
+        p->cure = report_text(r, "on %s, check `smartctl -a %s`. To replace that disk, %s; or move the data off it with `tercet node "
+                              "drain %u`", report_host(n->endpoint, host), devices, report_replace_disk(r, n), n->node);
 }
 
 const char *report_data_device(struct report *r, const struct status_node *n)

@@ -8,7 +8,7 @@
 
 /* ---- one node ---- */
 
-static const char *replace_disk(struct report *r, const struct status_node *n)
+const char *report_replace_disk(struct report *r, const struct status_node *n)
 {
     char host[HOST_MAX_BYTES];
 
@@ -32,7 +32,7 @@ static void check_down(struct report *r, const struct status_node *n)
                     since);
     p->cure = report_look_at(r, "tercet-storage", n->node, n->endpoint);
     if (!node_has_flag(n, NODE_FAST_DEVICE_ERROR))
-        p->cure = report_text(r, "%s. If its disk has failed, %s%s", p->cure, replace_disk(r, n), remove);
+        p->cure = report_text(r, "%s. If its disk has failed, %s%s", p->cure, report_replace_disk(r, n), remove);
 }
 
 /* Reports quarantined files, which occupy space that the node needs for its rebuild. */
@@ -132,7 +132,8 @@ static void check_disk_error(struct report *r, const struct status_node *n)
         p->cure = report_text(r, "replace the fast device, not the data disk: mount a new one, and run `tercet node fast %u DIR --rebuild` "
                               "on its server", n->node);
     else
-        p->cure = report_text(r, "replace the disk: %s", replace_disk(r, n));
+        p->cure = report_text(r, "replace the disk: %s. If `dmesg` shows no errors, first check whether its filesystem is frozen",
+                              report_replace_disk(r, n));
 }
 
 static void check_gaps(struct report *r, const struct status_node *n)

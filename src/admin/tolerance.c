@@ -126,6 +126,16 @@ static void describe_holders(const struct topology *t, struct tolerance *v)
                 "server the same `zone`";
 }
 
+/* Returns a node in service whose replicas have been rebuilt elsewhere because it is down or its disk fails, or NULL. */
+static const struct daemon *failed_node(const struct topology *t)
+{
+    for (const struct daemon *d = t->daemons; d < t->daemons + t->n_daemons; d++) {
+        if (d->node && d->fault && d->node->admin == ADMIN_IN && (d->node->state == NODE_DOWN || node_has_flag(d->node, NODE_DISK_ERROR)))
+            return d;
+    }
+    return NULL;
+}
+
 /* Adds the cause: preferably a daemon that needs attention, then one that is catching up, and otherwise the layout. */
 static void describe_cause(const struct topology *t, const struct critical *c, struct tolerance *v)
 {
@@ -168,6 +178,10 @@ static void describe_cause(const struct topology *t, const struct critical *c, s
         v->settling = true;
         v->cause = PROBLEM_PGS_MOVING;
         v->action = "do not stop any machine until that has finished";
+    } else if (failed_node(t)) {
+        v->node = failed_node(t)->id;
+        append(v, "the replicas of storage node %u, which %s, are on machines that have another", v->node, failed_node(t)->fault);
+        v->action = "repair that first, and do not stop any other machine";
     } else if (storage_machines(t) < t->n) {
         append(v, "some placement groups have several replicas on one machine");
         v->action = "run `tercet join HOST DIR` on a server that has no storage node in service";

@@ -14,9 +14,15 @@
 #include "common/config/config.h"
 #include "meta/jobs/job.h"
 
+#define PADDING_BYTES 9216u /* more than a jumbo frame, so that a link that loses large packets fails the probe */
 #define ASK_NS (300 * NS_PER_MS)
 #define AGAIN_NS (5 * NS_PER_S)  /* between probes of a node that has replied */
 #define SILENT_NS (3 * NS_PER_S) /* The status warns about a node that sends heartbeats but does not reply for this long. */
+
+static void padding_free(void *padding)
+{
+    buf_unref(padding);
+}
 
 /* Any reply will do, because the link drops those of other daemons. */
 static void probe(struct fiber *f, struct meta_server *s, void *arg)
@@ -27,6 +33,9 @@ static void probe(struct fiber *f, struct meta_server *s, void *arg)
     struct rpc_query q = {.type = MSG_MAP_GET, .body = &(struct map_get_req){.have = fsm_map_epoch(s->fsm)}, .store = h->id,
                           .resend_ns = ASK_NS, .deadline = env_now(s->env) + AGAIN_NS};
 
+    q.payload = fiber_hold(f, padding_free, buf_new(PADDING_BYTES));
+    q.payload->len = PADDING_BYTES;
+    memset(q.payload->data, 0, PADDING_BYTES);
     h->reach.asked = env_now(s->env);
     rpc_batch_send(batch, store_link(s, h->id), &q, answer);
     if (!rpc_batch_next(batch, 0)->frame || fiber_cancelled(f))
@@ -76,6 +85,7 @@ void reachability_problems(struct meta_server *s, struct meta_status *d)
             continue;
         p = problem_add(d, PROBLEM_NODE_UNREACHABLE, st[i].node, "storage node %u sends heartbeats, but the leader (metadata server %u) "
                         "cannot reach it at %s", st[i].node, s->cfg.id, st[i].endpoint);
+        p->cure = status_format(&d->pool, "%s. If the network uses jumbo frames, also check the MTU of every link to it", p->cure);
         STATUS_SET(p, node, st[i].node);
         STATUS_SET(p, endpoint, st[i].endpoint);
         STATUS_SET(p, reached, h->reach.answered != 0);

@@ -60,12 +60,14 @@ static void check_links(struct meta_server *s, struct meta_status *d, const stru
     for (uint32_t i = 0; i < SILENT_PEERS_MAX && h->silent_peers[i]; i++) {
         const struct fsm_store *peer = fsm_store(s->fsm, h->silent_peers[i]);
         const struct meta_store *other = peer && store_up(s, peer->store) ? store_find_health(s, peer->store) : NULL;
+        struct status_problem *p;
 
         if (!other || uptime_of_store(s, other).since_ms < 3 * PEER_PROBE_MS || !other->seen.up || !store_reached(other))
             continue;
-        problem_add(d, PROBLEM_NODE_LINK_DOWN, st->node, "storage node %" PRIu32 " cannot reach storage node %" PRIu32 ", so they cannot "
-                    "repair each other's data", st->node, peer->node)
-            ->cure = status_format(&d->pool, "check the network and firewall between %s and %s", st->endpoint, peer->endpoint);
+        p = problem_add(d, PROBLEM_NODE_LINK_DOWN, st->node, "storage node %" PRIu32 " cannot reach storage node %" PRIu32 ", so they "
+                        "cannot repair each other's data", st->node, peer->node);
+        p->cure = status_format(&d->pool, "check the network and firewall between %s and %s", st->endpoint, peer->endpoint);
+        STATUS_SET(p, node, peer->node);
         return;
     }
 }

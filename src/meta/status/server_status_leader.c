@@ -101,20 +101,21 @@ static unsigned flags_of(uint32_t reported)
     return flags;
 }
 
-/* Mounts that get no answer of a store, though it sends heartbeats. */
-static uint64_t count_mute(struct meta_server *s, uint64_t store)
+/* Counts, for each node, the clients that get no reply from it although it sends heartbeats. `stores` is in the order of fsm_stores(). */
+static void count_mute(struct meta_server *s, struct meta_status *d)
 {
-    struct meta_session *x, *tmp;
-    uint64_t n = 0;
+    uint32_t n;
+    const struct fsm_store *all = fsm_stores(s->fsm, &n);
 
-    if (!s->lead)
-        return 0;
-    HASH_ITER(hh, s->lead->sessions, x, tmp)
-    {
-        for (unsigned i = 0; i < x->n_mute && !session_silent(s, x); i++)
-            n += x->mute[i] == store;
+    for (struct meta_session *x = s->lead ? s->lead->sessions : NULL; x; x = x->hh.next) {
+        for (unsigned i = 0; i < x->n_mute && !session_silent(s, x); i++) {
+            const struct fsm_store *st = fsm_store(s->fsm, x->mute[i]);
+            struct status_node *node = st ? &d->stores.items[st - all] : NULL;
+
+            if (node && node->state == NODE_UP)
+                node->mute_to++;
+        }
     }
-    return n;
 }
 
 /* The node's verdict is that of its worst disk. */
@@ -210,7 +211,6 @@ static void add_node(struct meta_server *s, struct meta_status *d, const struct 
         add_devices(d, &h->devices, n);
     }
     n->state = state_of(s, st, n->silent_ms);
-    n->mute_to = n->state == NODE_UP ? count_mute(s, st->store) : 0;
     check_node(d, n, h && h->acknowledged);
 }
 
@@ -229,6 +229,7 @@ static void add_nodes(struct meta_server *s, struct meta_status *d)
         if (st[i].node == too_old)
             problem_add(d, PROBLEM_NODE_OLD_VERSION, too_old, "storage node %u runs an older version of Tercet, or is down", too_old);
     }
+    count_mute(s, d);
     lagging_status(s, d);
     d->stores_unheard = s->lead && stores_unheard(s);
     if (s->lead)

@@ -454,6 +454,10 @@ static int run(struct chunk_store *cs, const char *old)
         r = kv_flush(cs->kv); /* An earlier attempt may have left its last batch in the page cache. */
     kv_batch_free(TAKE(cs->batch));
     kv_close(TAKE(cs->kv));
+    if (r == 0 && !cs->n_gaps) { /* Nothing is quarantined, so this is how the operator hears of it. */
+        cs->corrupt++;
+        cs->repaired++;
+    }
     return r < 0 ? r : dispose_of(cs, old);
 }
 
