@@ -243,6 +243,7 @@ static void store_on_fatal(void *arg, int err, const char *why)
     cluster_log(s->c, "store %u gives up: %s (%s)", s->id, tc_error_name(err), why ? why : "");
     check_giving_up(s->c, s->node, err);
     s->fatal = true;
+    s->refused = err == -TC_E_CONFIG;
     s->not_needed = err == -TC_E_CONFIG && why && strstr(why, "move the files out");
 }
 
@@ -286,10 +287,11 @@ void store_boot(struct store *s)
     cfg.zone = s->zone[0] ? s->zone : NULL;
     cfg.devices = s->devices.n_disks ? &s->devices : NULL;
     cfg.disk_kind = s->disk_kind;
+    cfg.system_disk = s->root_below && !cfg.mounted;
     if (c->opt.eager_merges)
         cfg.memory.pending = 64 << 10;
     cfg.tiny_stripes = c->opt.tiny_stripes;
-    s->fatal = false;
+    s->fatal = s->refused = false;
     env = server_env(c, s->node, cfg.dir, s->disk_bytes);
     if ((c->opt.faults & FAULT_SYNC) && vfs_unlink(env_vfs(env), "store/disk-error") == 0)
         cluster_log(c, "store %u: the disk is found to be sound", s->id);

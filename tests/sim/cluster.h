@@ -94,6 +94,8 @@ struct store {
     struct node_devices devices; /* that it reports, if there are any disks */
     uint32_t disk_kind;  /* enum disk_kind: what it detects when it starts; its directory keeps the first one that is known */
     uint64_t disk_bytes; /* with FAULT_FULL */
+    bool root_below;     /* Without its disk, its directory is on the root filesystem. */
+    bool refused;        /* It has exited with the status that systemd does not restart. */
     bool not_needed; /* and said that its files may go */
     bool down;  /* not to be started by the nemesis */
 };

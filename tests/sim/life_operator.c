@@ -1,64 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The simulated operator of sim-life. The operator reads the text of the actions that `tercet status` suggests, picks one of the
- * alternatives at random, and does no more than it asks for. They know nothing else, except which disks have failed and where another
- * program has left data.
+ * The simulated operator of sim-life. The operator reads the text of the actions that `tercet status` suggests for the problems that it
+ * shows, picks one of the alternatives at random, and does no more than it asks for. When it says to check something, they see what a
+ * person would see there: a dead or unmounted disk, other programs' data, a broken link, or the reason in a daemon's log.
  */
 #include <inttypes.h>
 #include <string.h>
 
+#include "admin/node_admin.h"
 #include "admin/status_documents.h"
 #include "sim/life.h"
-#include "sim/observer.h"
 
 #define LOOK_MS 5000
 #define AFTER_ACTION_MS 15000
-#define PATIENCE_NS (600 * NS_PER_S)
-#define ACTIONS_MAX 8u
+#define PATIENCE_NS (900 * NS_PER_S)
+#define ACTIONS_MAX 12u
 
-/* Each simulated daemon has its own host, so the endpoints are rewritten to show the servers of the story. */
-static void name_servers(const struct life_story *l, json_t *leader)
-{
-    json_t *node;
-    size_t i;
-
-    json_array_foreach(json_object_get(leader, "stores"), i, node) {
-        unsigned id = (unsigned)json_u64(node, "node", 1);
-
-        json_object_set_new(node, "endpoint", json_sprintf("tcp://m%u:%u", l->server_of[id - 1], 7200 + id));
-    }
-}
-
-json_t *life_status(struct life_story *l)
-{
-    struct report r;
-    json_t *doc;
-
-    if (l->c->failed)
-        return NULL;
-    report_init(&r, &l->members);
-    if (!observer_ask(l->c, l->observer, &r, 10 * NS_PER_S)) {
-        cluster_fail(l->c, "status does not return");
-        return NULL;
-    }
-    if (r.s.leader >= 0) {
-        name_servers(l, tool_leader(&r.s)->json);
-        meta_status_copy(&r.s.servers[r.s.leader], tool_leader(&r.s));
-    }
-    tool_members_fini(&l->members);
-    tool_members_copy(&r.m, &l->members); /* The replies may have named further servers. */
-    report_conclude(&r);
-    doc = report_json(&r);
-    if (r.leader->present)
-        json_object_set(doc, "cluster", r.leader->json);
-    report_fini(&r);
-    return doc;
-}
-
-bool life_is_serious(const json_t *problem)
-{
-    return strcmp(json_text(problem, "severity", ""), "info") != 0;
-}
+struct advice {
+    struct life_story *l;
+    const char *text;
+    struct store *node; /* the subject of the problem, if it is a daemon */
+    struct member *server;
+    bool first; /* of two alternatives */
+};
 
 /* Returns the text that follows @words, or NULL. */
 static const char *after(const char *text, const char *words)
@@ -110,7 +74,7 @@ static void add_class_disk(struct life_story *l, bool fewest)
     meta_status_parse(json_deep_copy(json_object_get(status, "cluster")), &leader);
     STATUS_FOREACH(n, leader.nodes) {
         if (n->state == NODE_UP && n->admin == ADMIN_IN)
-            has[l->server_of[n->node - 1]] += fewest ? 1 : n->free;
+            has[l->disks[n->node - 1].server] += fewest ? 1 : n->free;
     }
     for (unsigned server = 2; server <= l->servers; server++)
         least = has[server] < has[least] ? server : least;
@@ -119,91 +83,205 @@ static void add_class_disk(struct life_story *l, bool fewest)
     json_decref(status);
 }
 
-/* Returns whether the problem asked for an action. */
-static bool act(struct life_story *l, const char *what, const char *advice)
+static bool says(const struct advice *a, const char *words)
 {
-    const char *disks = after(advice, " of at least "), *files = after(advice, "delete at least ");
-    uint32_t node = number_after(what, "storage node ");
-    struct store *s = node ? &l->c->stores[node - 1] : NULL;
-    bool first = sim_below(&l->rng, 2);
+    return strstr(a->text, words) != NULL;
+}
 
-    if (node && strstr(advice, "remove any other data") && l->other_data[node - 1] && first) {
-        l->other_data[node - 1] = false;
-        sim_disk_others(sim_node_disk(s->node), false);
-    } else if (files && first) {
+/* The daemon whose endpoint follows @words. The leader names a storage node by its own host, and the command by its server. */
+static struct sim_node *daemon_after(const struct advice *a, const char *text, const char *words)
+{
+    const char *at = text ? after(text, words) : NULL;
+    char *end;
+    unsigned long id, port;
+
+    if (!at || strncmp(at, "tcp://", 6) != 0)
+        return NULL;
+    id = strtoul(at + 7, &end, 10);
+    port = strtoul(end + 1, NULL, 10);
+    if (port == 7101)
+        return a->l->c->members[id - 1].node;
+    return a->l->c->stores[(at[6] == 's' ? id : port - 7200) - 1].node;
+}
+
+/* ---- each of these returns whether it has done something ---- */
+
+static bool check_network(const struct advice *a)
+{
+    struct life_story *l = a->l;
+    struct sim_node *remote = daemon_after(a, a->text, "firewall between this host and ");
+    struct sim_node *between = daemon_after(a, a->text, "firewall between "), *from = daemon_after(a, a->text, "firewall from ");
+
+    if (remote)
+        return life_repair_network(l, sim_node_of(l->observer), remote);
+    if (between)
+        return life_repair_network(l, between, daemon_after(a, after(a->text, "firewall between "), " and "));
+    if (from)
+        return life_repair_network(l, from, daemon_after(a, after(a->text, "firewall from "), " to "));
+    return a->node && (says(a, "firewall between them") || says(a, "no firewall blocks")) && life_repair_network(l, a->node->node, NULL);
+}
+
+/* The log says that the key file is invalid, or that the daemon cannot reach the others. */
+static bool check_daemon(const struct advice *a)
+{
+    struct life_story *l = a->l;
+    const unsigned server = a->node ? l->disks[a->node->id - 1].server : a->server ? a->server->id : 0;
+
+    if (!says(a, "check `systemctl status tercet-") || !server || (a->node && l->disks[a->node->id - 1].dead))
+        return false;
+    if (a->node ? a->node->server != NULL : a->server->server != NULL)
+        return life_repair_network(l, a->node ? a->node->node : a->server->node, NULL);
+    life_set_key(l, server, false);
+    if (a->node)
+        life_start_node(l, a->node);
+    else
+        life_start_server(l, a->server);
+    return true;
+}
+
+static bool check_disk(const struct advice *a)
+{
+    struct life_story *l = a->l;
+    struct life_disk *disk = a->node ? &l->disks[a->node->id - 1] : a->server ? &l->meta_disks[a->server->id - 1] : NULL;
+    struct sim_node *machine = a->node ? a->node->node : a->server ? a->server->node : NULL;
+
+    if (a->node && says(a, "check that its disk is mounted") && !sim_node_mounted(machine) && !disk->dead) {
+        life_mount(l, a->node, true);
+    } else if (disk && disk->frozen && says(a, "whether its filesystem is frozen")) {
+        disk->frozen = false;
+        sim_node_freeze_disk(machine, false);
+    } else if (disk && disk->other_data && !disk->dead && (says(a, "remove any other data") ? a->first : says(a, "free up space on the filesystem"))) {
+        disk->other_data = false;
+        sim_disk_others(sim_node_disk(machine), false);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+static bool replace_disk(const struct advice *a)
+{
+    struct life_story *l = a->l;
+    const bool dead = a->node && l->disks[a->node->id - 1].dead;
+
+    if (!a->node || !says(a, "run `tercet node replace "))
+        return false;
+    if (dead && says(a, "`tercet node remove ") && a->first)
+        return life_node_command(l, a->node->id, NODE_REMOVE);
+    if (says(a, " DIR` on "))
+        return (dead || !says(a, "If its disk has failed")) && life_replace_disk(l, a->node);
+    if (dead && says(a, "mount a new one at "))
+        life_swap_disk(l, a->node);
+    else if (says(a, "If the disk is lost") && !l->disks[a->node->id - 1].lost_store)
+        return false;
+    life_wait(l, 2000);
+    return life_node_command(l, a->node->id, NODE_REPLACE) || dead;
+}
+
+static bool stop_duplicate(const struct advice *a)
+{
+    struct store *twin = &a->l->twin;
+
+    if (!twin->server || !(says(a, "` on twin") || says(a, "if that daemon has the ID by mistake, stop it")))
+        return false;
+    life_stop_node(twin);
+    if (says(a, "and start the real node"))
+        life_start_node(a->l, a->node);
+    return true;
+}
+
+static bool install_key(const struct advice *a)
+{
+    struct life_story *l = a->l;
+    const unsigned from = number_after(a->text, "run `ssh m");
+
+    if (!from || !says(a, "tercet key install --replace"))
+        return false;
+    life_set_key(l, a->node ? l->disks[a->node->id - 1].server : a->server->id, l->bad_key[from]);
+    return true;
+}
+
+static bool set_clock(const struct advice *a)
+{
+    const unsigned server = number_after(a->text, "run `timedatectl` on m");
+
+    if (!server || !a->l->bad_clock[server])
+        return false;
+    life_set_clock(a->l, server, 0);
+    return true;
+}
+
+static bool run_command(const struct advice *a)
+{
+    struct life_story *l = a->l;
+    const uint32_t node = number_after(a->text, "`tercet clean node "), server = number_after(a->text, "`tercet clean member ");
+
+    return ((node || server) && life_clean(l, node != 0, node + server)) || (says(a, "`tercet damaged`") && life_deal_with_damage(l)) ||
+           (says(a, "`tercet recover` shows") && life_recover(l)) || (says(a, "`tercet class resume`") && life_resume_classes(l));
+}
+
+static bool make_space(const struct advice *a)
+{
+    struct life_story *l = a->l;
+    const char *disks = after(a->text, " of at least "), *files = after(a->text, "delete at least ");
+
+    if (files && a->first) {
         life_delete(l, read_size(&files));
         if (strstr(files, "empty the trash"))
             life_empty_trash(l);
     } else if (disks) {
         add_disks(l, disks);
         life_wait(l, 3000);
-        if (strstr(advice, "run `tercet node drain "))
-            cluster_say(l->c, node, STORE_DRAIN);
-    } else if (strstr(advice, "add disks of the kind that")) {
-        add_class_disk(l, !strstr(advice, "fullest"));
-    } else if (strstr(advice, "empty the trash with `tercet trash empty") && first) {
+        if (says(a, "run `tercet node drain "))
+            (void)life_node_command(l, number_after(a->text, "run `tercet node drain "), NODE_DRAIN);
+    } else if (says(a, "add disks of the kind that")) {
+        add_class_disk(l, !says(a, "fullest"));
+    } else if (says(a, "empty the trash with `tercet trash empty") && a->first) {
         life_empty_trash(l);
-    } else if (strstr(advice, "add a disk with `tercet join`")) {
+    } else if (says(a, "add a disk with `tercet join ")) {
         const uint64_t bytes = life_random_disk(l);
 
         life_add_disk(l, (unsigned)sim_below(&l->rng, l->servers + 1), bytes);
-    } else if (strstr(advice, "on a server that has no storage node") || strstr(advice, "add a storage node")) {
+    } else if (says(a, "on a server that has no storage node") || says(a, "add a storage node") || says(a, "add servers with")) {
         life_add_disk(l, 0, life_random_disk(l));
-    } else if (strstr(advice, "`tercet node remove ") && first) {
-        cluster_say(l->c, node, STORE_REMOVE);
-    } else if (node && strstr(advice, "If its disk has failed, mount a new one") && s->down) {
-        s->down = false;
-        s->disk_bytes = life_random_disk(l);
-        store_boot(s);
-    } else if (strstr(advice, "If the disk is lost, run `tercet node replace ")) {
-        cluster_say(l->c, node, STORE_REPLACE);
-    } else if (!life_act_on_outage(l, advice)) {
+    } else {
         return false;
     }
-    cluster_log(l->c, "operator: %s: %s (alternative %d)", what, advice, first);
     return true;
 }
 
-static bool act_on_first(struct life_story *l, const json_t *problems)
+static bool act(struct life_story *l, const json_t *problem)
 {
-    const json_t *p;
-    size_t i;
+    static bool (*const steps[])(const struct advice *a) = {stop_duplicate, check_disk, check_daemon, check_network, replace_disk,
+                                                            install_key,    set_clock,  run_command,  make_space};
+    const json_t *subject = json_object_get(problem, "subject");
+    const char *kind = json_text(subject, "kind", "");
+    const uint64_t id = json_u64(subject, "id", 0);
+    const struct advice a = {.l = l, .text = json_text(problem, "cure", ""), .first = sim_below(&l->rng, 2),
+                             .node = id && strcmp(kind, "storage") == 0 ? &l->c->stores[id - 1] : NULL,
+                             .server = id && strcmp(kind, "meta") == 0 ? &l->c->members[id - 1] : NULL};
 
-    json_array_foreach(problems, i, p) {
-        if (life_is_serious(p) && act(l, json_text(p, "what", ""), json_text(p, "cure", "")))
+    for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
+        if (steps[i](&a)) {
+            cluster_log(l->c, "operator: has done step %zu for: %s (alternative %d)", i, json_text(problem, "what", ""), a.first);
             return true;
+        }
     }
     return false;
 }
 
-static void log_status(struct life_story *l, const json_t *status)
+/* People do not always begin at the top, and the advice for one problem must not do harm because another is still there. */
+static bool act_on_one(struct life_story *l, const json_t *problems)
 {
-    struct meta_status leader;
-    const json_t *item;
-    size_t i;
+    const size_t n = json_array_size(problems), start = n && !sim_below(&l->rng, 3) ? sim_below(&l->rng, n) : 0;
 
-    meta_status_parse(json_deep_copy(json_object_get(status, "cluster")), &leader);
-    STATUS_FOREACH(n, leader.stores)
-        cluster_log(l->c, "status: node %u %s used=%" PRIu64 " free=%" PRIu64 " usable=%" PRIu64 " pgs=%" PRIu64 "+%" PRIu64,
-                    n->node, node_state(n), n->used / MIB, n->free / MIB, n->usable / MIB, n->pgs, n->coming);
-    status_fini(&leader);
-    json_array_foreach(json_object_get(status, "problems"), i, item) {
-        if (life_is_serious(item))
-            cluster_log(l->c, "status: %s: %s", json_text(item, "what", ""), json_text(item, "cure", ""));
+    for (size_t i = 0; i < n; i++) {
+        const json_t *p = json_array_get(problems, (start + i) % n);
+
+        if (life_is_serious(p) && !json_object_get(p, "cause") && act(l, p))
+            return true;
     }
-}
-
-/* The warning about an early expiry ends by itself after an hour, which would take too long to simulate. */
-static bool is_healthy(const json_t *status)
-{
-    const json_t *p;
-    size_t i;
-
-    json_array_foreach(json_object_get(status, "problems"), i, p) {
-        if (life_is_serious(p) && strcmp(json_text(p, "code", ""), "expired_early") != 0)
-            return false;
-    }
-    return strcmp(json_text(json_object_get(status, "tolerance"), "level", ""), "one_machine") == 0;
+    return false;
 }
 
 void life_follow_advice(struct life_story *l)
@@ -216,12 +294,12 @@ void life_follow_advice(struct life_story *l)
 
         life_wait(l, LOOK_MS);
         status = life_status(l);
-        healthy = is_healthy(status);
-        if (sim_now(l->c->s) > until || l->actions > before + ACTIONS_MAX) {
-            log_status(l, status);
+        healthy = life_is_healthy(status);
+        if (!healthy && (sim_now(l->c->s) > until || l->actions > before + ACTIONS_MAX)) {
+            life_log_status(l, status);
             cluster_fail(l->c, "the cluster is not HEALTHY after %u actions", l->actions - before);
-        } else if (act_on_first(l, json_object_get(status, "problems"))) {
-            log_status(l, status);
+        } else if (act_on_one(l, json_object_get(status, "problems"))) {
+            life_log_status(l, status);
             l->actions++;
             life_wait(l, AFTER_ACTION_MS);
         }

@@ -19,44 +19,10 @@ static struct sim_node *client_host(const struct life_story *l)
     return sim_node_of(l->observer);
 }
 
-static void cut_both_ways(struct life_story *l, struct sim_node *a, struct sim_node *b, bool cut)
+static void cut_both_ways(struct life_story *l, struct sim_node *a, struct sim_node *b)
 {
-    sim_net_cut(l->c->s, a, b, cut);
-    sim_net_cut(l->c->s, b, a, cut);
-}
-
-/* ---- the operator ---- */
-
-/* The server whose endpoint follows @words in @text, or NULL. */
-static struct member *server_after(struct life_story *l, const char *text, const char *words)
-{
-    const char *at = strstr(text, words);
-
-    for (struct member *m = l->c->members; at && m < l->c->members + l->c->n_members; m++) {
-        if (strncmp(at + strlen(words), m->endpoint, strlen(m->endpoint)) == 0)
-            return m;
-    }
-    return NULL;
-}
-
-bool life_act_on_outage(struct life_story *l, const char *advice)
-{
-    struct member *between = server_after(l, advice, "firewall between "), *from = server_after(l, advice, "firewall from ");
-    struct member *remote = server_after(l, advice, "firewall between this host and ");
-    const char *start = strstr(advice, "`systemctl status tercet-meta@");
-    struct member *named = start ? &l->c->members[strtoul(strchr(start, '@') + 1, NULL, 10) - 1] : NULL;
-
-    if (remote)
-        cut_both_ways(l, client_host(l), remote->node, false);
-    else if (between)
-        cut_both_ways(l, between->node, server_after(l, strstr(advice, between->endpoint), " and ")->node, false);
-    else if (from)
-        sim_net_cut(l->c->s, from->node, server_after(l, strstr(advice, from->endpoint), " to ")->node, false);
-    else if (named && !named->server)
-        member_boot(named);
-    else
-        return false;
-    return true;
+    life_cut(l, a, b);
+    life_cut(l, b, a);
 }
 
 /* ---- the diagnosis ---- */
@@ -129,8 +95,8 @@ static void young_survivor_restarts(struct life_story *l)
     char *cause = tc_asprintf("no quorum: 1 of %u", l->c->n_members);
 
     for (unsigned i = 0; i < l->c->n_members; i++)
-        member_kill(&l->c->members[i]);
-    member_boot(&l->c->members[0]);
+        life_stop_server(&l->c->members[i]);
+    life_start_server(l, &l->c->members[0]);
     life_wait(l, DETECTION_MS);
     forget_servers(l, 1);
     diagnose_and_repair(l, cause, "tercet recover");
@@ -139,27 +105,27 @@ static void young_survivor_restarts(struct life_story *l)
 
 static void client_loses_leader(struct life_story *l)
 {
-    cut_both_ways(l, client_host(l), follower(l, 0)->node, true);
+    cut_both_ways(l, client_host(l), follower(l, 0)->node);
     diagnose_and_repair(l, "this host cannot reach the leader", follower(l, 0)->endpoint);
 }
 
 static void client_loses_followers(struct life_story *l)
 {
     for (unsigned k = 1; k < l->c->n_members; k++)
-        cut_both_ways(l, client_host(l), follower(l, k)->node, true);
+        cut_both_ways(l, client_host(l), follower(l, k)->node);
     diagnose_and_repair(l, "does not respond to this host", follower(l, 1)->endpoint);
 }
 
 static void follower_dies(struct life_story *l)
 {
-    member_kill(follower(l, 1));
+    life_stop_server(follower(l, 1));
     life_wait(l, DETECTION_MS);
     diagnose_and_repair(l, ") is down", "systemctl status");
 }
 
 static void followers_lose_each_other(struct life_story *l)
 {
-    cut_both_ways(l, follower(l, 1)->node, follower(l, 2)->node, true);
+    cut_both_ways(l, follower(l, 1)->node, follower(l, 2)->node);
     life_wait(l, DETECTION_MS);
     diagnose_and_repair(l, "cannot reach each other", follower(l, 2)->endpoint);
 }
@@ -168,7 +134,7 @@ static void follower_link_fails_one_way(struct life_story *l)
 {
     char *cause = tc_asprintf("server %u cannot reach metadata server %u", follower(l, 2)->id, follower(l, 1)->id);
 
-    sim_net_cut(l->c->s, follower(l, 2)->node, follower(l, 1)->node, true);
+    life_cut(l, follower(l, 2)->node, follower(l, 1)->node);
     life_wait(l, DETECTION_MS);
     diagnose_and_repair(l, cause, follower(l, 1)->endpoint);
     free(cause);
@@ -179,12 +145,12 @@ static void election_fails(struct life_story *l)
 {
     struct member *leader = follower(l, 0);
 
-    cut_both_ways(l, follower(l, 1)->node, follower(l, 2)->node, true);
+    cut_both_ways(l, follower(l, 1)->node, follower(l, 2)->node);
     for (unsigned k = 3; k < l->c->n_members; k++)
-        cut_both_ways(l, follower(l, 1)->node, follower(l, k)->node, true);
+        cut_both_ways(l, follower(l, 1)->node, follower(l, k)->node);
     if (l->c->n_members > 3)
-        member_kill(follower(l, 3));
-    member_kill(leader);
+        life_stop_server(follower(l, 3));
+    life_stop_server(leader);
     life_wait(l, DETECTION_MS);
     diagnose_and_repair(l, "cannot reach each other", "firewall between");
 }
@@ -205,22 +171,22 @@ static void follower_is_rolled_back(struct life_story *l)
     struct replica_status before = raft_status_of(m), after;
     unsigned actions = l->actions;
 
-    member_kill(m);
+    life_stop_server(m);
     sim_disk_reopen(disk);
     ASSERT(damage_copy(image, disk, "meta"));
-    member_boot(m);
+    life_start_server(l, m);
     for (unsigned i = 0; i < 10; i++) {
         cluster_say(l->c, 1, i % 2 ? STORE_IN : STORE_MAINTENANCE);
         life_wait(l, 200);
     }
     if (raft_status_of(m).last <= before.last)
         cluster_fail(l->c, "the log has not grown since the image was taken");
-    member_kill(m);
+    life_stop_server(m);
     sim_disk_erase(disk);
     sim_disk_reopen(disk);
     ASSERT(damage_copy(disk, image, "meta"));
     sim_disk_free(image);
-    member_boot(m);
+    life_start_server(l, m);
     life_follow_advice(l);
     after = raft_status_of(m);
     if (l->actions != actions || after.term != before.term || after.last != raft_status_of(leader).last || !after.voter ||
@@ -234,9 +200,9 @@ static void follower_restarts(struct life_story *l)
     struct member *m = follower(l, 1);
     bool was_healthy = false;
 
-    member_kill(m);
+    life_stop_server(m);
     life_wait(l, sim_below(&l->rng, DETECTION_MS));
-    member_boot(m);
+    life_start_server(l, m);
     for (unsigned ms = 0; ms < DETECTION_MS && !l->c->failed; ms += 50) {
         json_t *status = life_status(l);
         bool healthy = strcmp(json_text(status, "verdict", ""), "healthy") == 0;
@@ -258,10 +224,9 @@ bool life_outages(uint64_t seed, bool verbose)
         follower_link_fails_one_way, election_fails,         follower_is_rolled_back, follower_restarts};
     struct cluster_options opt = {.seed = seed, .n_meta = seed % 2 ? 3 : 5, .n_store = 3, .zones = 3, .n = 3, .w = 2, .r = 2,
                                   .pg_count = 16, .ttl_ms = 60000, .verbose = verbose};
-    struct life_story l = {.c = cluster_new(&opt), .rng = sim_stream(seed, 1, 0), .servers = 3, .server_of = {1, 2, 3}};
+    struct life_story l = {.c = cluster_new(&opt), .rng = sim_stream(seed, 1, 0), .servers = 3, .disks = {{1}, {2}, {3}}};
 
-    l.observer = sim_node_boot(sim_node_new(l.c->s, "observer"));
-    if (cluster_start(l.c))
+    if (life_start(&l))
         young_survivor_restarts(&l);
     for (size_t i = 0; i < ARRAY_SIZE(outages) && !l.c->failed; i++) {
         forget_servers(&l, l.c->n_members);

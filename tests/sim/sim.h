@@ -79,6 +79,8 @@ uint32_t sim_node_index(const struct sim_node *n);
 struct sim_node *sim_node_of(struct env *e);
 /* Called with every job that finished in a simulated disk stall of @ns from now: its jobs start later. */
 void sim_node_stall(struct sim_node *n, uint64_t ns);
+/* While this is on, its disk jobs wait, as on a frozen filesystem. */
+void sim_node_freeze_disk(struct sim_node *n, bool on);
 /* The rate of its monotonic clock, ppm off true time (may be negative); its time stays continuous. */
 void sim_node_set_drift(struct sim_node *n, int64_t ppm);
 /* Its wall clock, ns off true time. */
@@ -88,6 +90,8 @@ void sim_node_set_kernel(struct sim_node *n, struct env_clock kernel);
 
 /* The key that it shows from now on, also on connections that stand. */
 void sim_node_set_key(struct sim_node *n, struct env_sender key);
+/* What env_secrets() says about its key file; NULL: it is usable. The string is borrowed. */
+void sim_node_set_key_trouble(struct sim_node *n, const char *why);
 /* Has it called env_keys_only()? */
 bool sim_node_keys_only(const struct sim_node *n);
 

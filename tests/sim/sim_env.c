@@ -299,6 +299,11 @@ static bool sim_is_local(struct env *e, const char *endpoint)
     return other && endpoint_split(endpoint, host, &port) == 0 && strcmp(host, other->host) == 0;
 }
 
+static void sim_secrets(struct env *e, bool reload TC_UNUSED, struct env_secrets *ret)
+{
+    ret->unusable = env_of(e)->node->key_trouble;
+}
+
 static const struct env_ops sim_env_ops = {
     .now = sim_env_now,
     .realtime = sim_env_realtime,
@@ -317,6 +322,7 @@ static const struct env_ops sim_env_ops = {
     .sender = sim_sender,
     .refuse = sim_refuse,
     .derive = sim_derive,
+    .secrets = sim_secrets,
     .open_to = sim_open_to,
     .keys_only = sim_keys_only,
     .is_local = sim_is_local,
@@ -350,6 +356,10 @@ static void run_job(struct sim *s, struct sim_event *ev)
     struct env_job *job = ev->u.job;
     uint64_t cost;
 
+    if (n->disk_frozen) {
+        sim_schedule(s, SIM_JOB_RUN, ev->env, s->now + 100 * NS_PER_MS)->u.job = job;
+        return;
+    }
     (void)sim_disk_cost(n->disk);
     (void)sim_disk_waited(n->disk);
     job->run(job);
@@ -663,6 +673,16 @@ void sim_node_set_drift(struct sim_node *n, int64_t ppm)
 void sim_node_set_wall(struct sim_node *n, int64_t offset_ns)
 {
     n->wall_offset = offset_ns;
+}
+
+void sim_node_freeze_disk(struct sim_node *n, bool on)
+{
+    n->disk_frozen = on;
+}
+
+void sim_node_set_key_trouble(struct sim_node *n, const char *why)
+{
+    n->key_trouble = why;
 }
 
 void sim_node_set_kernel(struct sim_node *n, struct env_clock kernel)

@@ -57,6 +57,8 @@ struct sim_node {
     bool paused;
     struct sim_event *held, **held_tail;
     uint64_t stall_until;
+    bool disk_frozen;
+    const char *key_trouble;
     uint64_t true_base, local_base; /* of the monotonic clock */
     int64_t drift_ppm, wall_offset;
     struct env_clock kernel; /* what env_clock() says */
