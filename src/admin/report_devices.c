@@ -12,6 +12,25 @@ static const char *disk_name(struct report *r, const struct status_node_disk *k)
     return report_text(r, "%s (%s, serial number %s)", k->device, k->model, k->serial);
 }
 
+static void report_temperature(struct report *r, const struct status_node *n)
+{
+    const char *names = "", *device = "";
+    char host[HOST_MAX_BYTES];
+
+    STATUS_FOREACH(k, n->disks) {
+        if (k->smart != SMART_TEMPERATURE)
+            continue;
+        names = report_text(r, "%s%s%s", names, *names ? " and " : "", disk_name(r, k));
+        device = *device ? device : k->device;
+    }
+    if (!*names)
+        return;
+    problem_add(r, PROBLEM_NODE_TEMPERATURE, n->node, "storage node %u (%s) may slow down: SMART reports that the temperature of %s is "
+                "outside its limits", n->node, n->endpoint, names)
+        ->cure = report_text(r, "on %s, read the temperature with `smartctl -a %s`, and check the fans and the airflow. The disk reports "
+                             "no other fault, and is checked again every hour", report_host(n->endpoint, host), device);
+}
+
 void report_smart(struct report *r, const struct status_node *n)
 {
     const char *names = "", *devices = "";
@@ -19,6 +38,7 @@ void report_smart(struct report *r, const struct status_node *n)
     struct status_problem *p;
     char host[HOST_MAX_BYTES];
 
+    report_temperature(r, n);
     STATUS_FOREACH(k, n->disks) {
         if (k->smart != SMART_FAILING)
             continue;
@@ -54,7 +74,8 @@ static const char *or_dash(const char *text)
 /* Prints a line for each disk below the node's data directory, or below its fast device. */
 static void print_device(const struct status_node *n, bool fast, int width)
 {
-    static const char *const verdicts[] = {[SMART_UNKNOWN] = "-", [SMART_PASSED] = "passed", [SMART_FAILING] = "FAILING"};
+    static const char *const verdicts[] = {[SMART_UNKNOWN] = "-", [SMART_PASSED] = "passed", [SMART_FAILING] = "FAILING",
+                                           [SMART_TEMPERATURE] = "HOT/COLD"};
     int indent = printf("  %-4u %-5s %-*s ", n->node, fast ? "fast" : "data", width, or_dash(fast ? n->fast_device : n->device));
     bool first = true;
 

@@ -85,6 +85,23 @@ START_TEST(only_a_failure_outlasts_silence)
 }
 END_TEST
 
+START_TEST(heat_alone_is_no_failure)
+{
+    static const enum disk_verdict by_warnings[] = {DISK_VERDICT_PASSED, DISK_VERDICT_FAILING, DISK_VERDICT_TEMPERATURE,
+                                                    DISK_VERDICT_FAILING, DISK_VERDICT_FAILING};
+    struct node_disk d = {0};
+
+    for (unsigned warnings = 0; warnings < ARRAY_SIZE(by_warnings); warnings++) {
+        char *output = tc_asprintf("{\"smart_status\": {\"passed\": %s, \"nvme\": {\"value\": %u}}}", warnings ? "false" : "true",
+                                   warnings);
+
+        disk_read_smart(&d, output);
+        ck_assert_int_eq(d.verdict, by_warnings[warnings]);
+        free(output);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("devices");
@@ -94,6 +111,7 @@ int main(void)
     tcase_add_unchecked_fixture(all, create_tree, delete_tree);
     tcase_add_loop_test(all, finds_disks, 0, (int)ARRAY_SIZE(mounts));
     tcase_add_test(all, only_a_failure_outlasts_silence);
+    tcase_add_test(all, heat_alone_is_no_failure);
     suite_add_tcase(suite, all);
     srunner_run_all(runner, CK_ENV);
     srunner_free(runner);

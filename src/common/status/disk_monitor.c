@@ -17,6 +17,7 @@
 #define ASK_EVERY_CHECKS 60u
 #define SAVED_MAX_AGE_S 10800 /* The service has missed two runs. */
 #define SMARTCTL_MS 60000u
+#define NVME_TEMPERATURE 0x02u /* among the critical warnings, any of which makes smartctl say that the disk has not passed */
 
 struct watched_disk {
     struct node_disk disk;
@@ -39,7 +40,8 @@ struct disk_monitor {
 void disk_read_smart(struct node_disk *disk, const char *output)
 {
     json_t *doc = output ? json_loads(output, 0, NULL) : NULL;
-    const json_t *passed = json_object_get(json_object_get(doc, "smart_status"), "passed");
+    const json_t *status = json_object_get(doc, "smart_status"), *passed = json_object_get(status, "passed");
+    const bool only_temperature = json_u64(json_object_get(status, "nvme"), "value", 0) == NVME_TEMPERATURE;
     const char *model = json_text(doc, "model_name", json_text(doc, "scsi_model_name", NULL));
     struct node_disk before = *disk;
 
@@ -47,7 +49,7 @@ void disk_read_smart(struct node_disk *disk, const char *output)
         device_text_take(disk->model, sizeof disk->model, wire_str_of(model));
     device_text_take(disk->serial, sizeof disk->serial, wire_str_of(json_text(doc, "serial_number", before.serial)));
     if (json_is_boolean(passed))
-        disk->verdict = json_is_true(passed) ? DISK_VERDICT_PASSED : DISK_VERDICT_FAILING;
+        disk->verdict = json_is_true(passed) ? DISK_VERDICT_PASSED : only_temperature ? DISK_VERDICT_TEMPERATURE : DISK_VERDICT_FAILING;
     else if (disk->verdict != DISK_VERDICT_FAILING || strcmp(before.serial, disk->serial) != 0)
         disk->verdict = DISK_VERDICT_UNKNOWN;
     json_decref(doc);
@@ -182,7 +184,8 @@ static void run(struct env_job *j)
 
 static void done(struct env_job *j)
 {
-    static const enum disk_verdict worst_first[] = {DISK_VERDICT_FAILING, DISK_VERDICT_UNKNOWN, DISK_VERDICT_PASSED};
+    static const enum disk_verdict worst_first[] = {DISK_VERDICT_FAILING, DISK_VERDICT_TEMPERATURE, DISK_VERDICT_UNKNOWN,
+                                                    DISK_VERDICT_PASSED};
     struct disk_monitor *m = container_of(j, struct disk_monitor, job);
     struct node_devices *d = &m->published;
 

@@ -110,6 +110,7 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_NODE_DUPLICATE, "node_duplicate", STORAGE, WARNING, NULL) \
     P(PROBLEM_NODE_DISK_ERROR, "node_disk_error", STORAGE, WARNING, "replace the disk") \
     P(PROBLEM_NODE_SMART_FAILING, "node_smart_failing", STORAGE, WARNING, NULL) \
+    P(PROBLEM_NODE_TEMPERATURE, "node_temperature", STORAGE, WARNING, NULL) \
     P(PROBLEM_NODE_CORRUPT, "node_corrupt", STORAGE, ERROR, \
       "start any storage nodes that are down; `tercet damaged` lists the affected files and how to recover them") \
     P(PROBLEM_NODE_LACKS_FRAGMENTS, "node_lacks_fragments", STORAGE, WARNING, \

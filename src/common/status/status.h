@@ -92,7 +92,7 @@ STATUS_DECLARE(status_node_scrub, STATUS_NODE_SCRUB)
 #define STATUS_DRAIN(F) F(ALWAYS, u64, of) F(ALWAYS, u64, since_ms)
 STATUS_DECLARE(status_drain, STATUS_DRAIN)
 
-#define SMART_VERDICTS(W) W(SMART_PASSED, "passed") W(SMART_FAILING, "failing")
+#define SMART_VERDICTS(W) W(SMART_PASSED, "passed") W(SMART_FAILING, "failing") W(SMART_TEMPERATURE, "temperature")
 STATUS_ENUM(smart_verdict, SMART_UNKNOWN, SMART_VERDICTS)
 
 #define STATUS_NODE_DISK(F) \

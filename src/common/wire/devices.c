@@ -38,7 +38,7 @@ void devices_from_beat(const struct store_beat_req *beat, struct node_devices *o
         device_text_take(k->device, sizeof k->device, from->device);
         device_text_take(k->model, sizeof k->model, from->model);
         device_text_take(k->serial, sizeof k->serial, from->serial);
-        k->verdict = from->verdict <= DISK_VERDICT_FAILING ? (enum disk_verdict)from->verdict : DISK_VERDICT_UNKNOWN;
+        k->verdict = from->verdict <= DISK_VERDICT_TEMPERATURE ? (enum disk_verdict)from->verdict : DISK_VERDICT_UNKNOWN;
         k->fast = from->fast;
     }
 }

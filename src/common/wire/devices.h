@@ -8,7 +8,8 @@
 #define DEVICE_TEXT_SIZE 64u
 #define DEVICE_PATH_SIZE 144u /* for /dev/mapper/ and the longest name of a volume */
 
-enum disk_verdict { DISK_VERDICT_UNKNOWN, DISK_VERDICT_PASSED, DISK_VERDICT_FAILING };
+/* TEMPERATURE: the disk is too hot or too cold, and otherwise sound. An older leader takes that as UNKNOWN. */
+enum disk_verdict { DISK_VERDICT_UNKNOWN, DISK_VERDICT_PASSED, DISK_VERDICT_FAILING, DISK_VERDICT_TEMPERATURE };
 
 struct node_disk {
     char device[DEVICE_TEXT_SIZE], model[DEVICE_TEXT_SIZE], serial[DEVICE_TEXT_SIZE];

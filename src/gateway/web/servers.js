@@ -40,7 +40,8 @@ function clock(status, kind, id) {
 }
 
 /** @param {string} [verdict] */
-const smart = verdict => verdict === 'failing' ? state('error', 'Failing') : verdict ? sentence(verdict) : DASH;
+const smart = verdict => verdict === 'failing' ? state('error', 'Failing')
+  : verdict === 'temperature' ? state('warning', 'Too hot or cold') : verdict ? sentence(verdict) : DASH;
 
 /** @param {StorageNode} s */
 const disks = s => s.disks?.map(d => h('div', null, smart(d.smart),
@@ -85,7 +86,7 @@ function node(s, chosen, status, leader) {
     cell('State', nodeState(s)),
     cell('Disk', !known ? DASH : h('div', {class: 'disk'}, bar(full, `${percent(full)} full`, full > 0.9 ? 'warning' : ''),
       h('span', null, `${size(s.free)} free`)), s.device && h('small', null, s.device),
-    s.smart === 'failing' && state('error', 'SMART failing')),
+    s.smart === 'failing' && state('error', 'SMART failing'), s.smart === 'temperature' && smart(s.smart)),
     cell('Data', known ? size(s.used) : DASH, h('small', null, plural(s.pgs, s.holder_groups ? 'group' : 'placement group'))),
     pending.length ? cell('Pending', pending.join(', ')) : emptyCell('Pending', known ? 'None' : DASH),
     scrub ? cell('Last scrub', scrub) : emptyCell('Last scrub', known ? 'Never' : DASH),

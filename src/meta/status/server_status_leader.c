@@ -121,7 +121,9 @@ static void count_mute(struct meta_server *s, struct meta_status *d)
 /* The node's verdict is that of its worst disk. */
 static void add_devices(struct meta_status *d, const struct node_devices *devices, struct status_node *n)
 {
-    static const enum smart_verdict verdicts[] = {[DISK_VERDICT_PASSED] = SMART_PASSED, [DISK_VERDICT_FAILING] = SMART_FAILING};
+    static const enum smart_verdict verdicts[] = {[DISK_VERDICT_PASSED] = SMART_PASSED, [DISK_VERDICT_FAILING] = SMART_FAILING,
+                                                  [DISK_VERDICT_TEMPERATURE] = SMART_TEMPERATURE};
+    static const unsigned badness[] = {[SMART_PASSED] = 0, [SMART_UNKNOWN] = 1, [SMART_TEMPERATURE] = 2, [SMART_FAILING] = 3};
 
     n->device = devices->device;
     n->fast_device = devices->fast_device;
@@ -129,7 +131,7 @@ static void add_devices(struct meta_status *d, const struct node_devices *device
     for (const struct node_disk *k = devices->disks; k < devices->disks + devices->n_disks; k++) {
         *STATUS_APPEND(&d->pool, n->disks) = (struct status_node_disk){.device = k->device, .fast = k->fast, .smart = verdicts[k->verdict],
                                                                        .model = k->model, .serial = k->serial};
-        if (n->smart != SMART_FAILING && k->verdict != DISK_VERDICT_PASSED)
+        if (badness[verdicts[k->verdict]] > badness[n->smart])
             n->smart = verdicts[k->verdict];
     }
 }

@@ -5,7 +5,7 @@ import json
 import os
 
 import suite
-from cluster import LET_GO, Cluster, have_root, read, skip, wait_until
+from cluster import LET_GO, Cluster, have_root, read, skip, wait_until, write
 
 suite.declare()
 
@@ -71,3 +71,18 @@ with Disks(metas=1, storages=3 + saved, cluster_conf='pg_count=16') as c:
     assert [(line.split('"')[1], line[-1]) for line in metrics] == [('1', '0'), ('2', '1')] + [('4', '0')] * saved, metrics
     assert c.daemons['storage-3'].stop() == 0
     print('ok: devices and verdicts are reported, and a smartctl that hangs does not hold up its node')
+
+    def answers(status):
+        c.daemons['storage-2'].stop()  # A node asks only once an hour.
+        write(c.dir + '/storage-2/smartctl', "#!/bin/sh\ncat <<'END'\n%s\nEND\n" % (OUTPUT % (0, status)))
+        c.daemons['storage-2'].start()
+
+    answers('false, "nvme": {"value": 2, "temperature_above_or_below_threshold": true}')
+    problem, = wait_until('the warning', lambda: [p for p in c.problems() if p['code'] == 'node_temperature'], 60)
+    assert problem['severity'] == 'warning' and 'ZC11ABCD' in problem['what'] and 'fans' in problem['cure'], problem
+    assert 'node_smart_failing' not in [p['code'] for p in c.problems()] and 'HOT/COLD' in c.tercet('node', 'list').stdout
+    assert nodes(c)[2]['smart'] == 'temperature'
+    answers('true, "nvme": {"value": 0}')
+    wait_until('the cooled disk', lambda: nodes(c)[2].get('smart') == 'passed', 60)
+    assert 'node_temperature' not in [p['code'] for p in c.problems()]
+    print('ok: a disk that is only too hot is not one to replace')
