@@ -119,7 +119,7 @@ void report_relay(struct report *r, const struct status_problem_list *list)
     STATUS_FOREACH(p, *list)
         *STATUS_APPEND(&r->pool, r->problems) = (struct status_problem){
             .severity = p->severity == SEVERITY_INFO ? SEVERITY_INFO : SEVERITY_WARNING, .what = p->what, .cure = p->cure,
-            .code = p->code, .code_text = p->code_text, .subject = p->subject};
+            .code = p->code, .code_text = p->code_text, .subject = p->subject, .node = p->node};
 }
 
 /* The checks conclude these from the replies of all servers, each of which sees only a part. */

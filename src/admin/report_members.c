@@ -142,8 +142,8 @@ static void check_follower(struct report *r, const struct status_member *m)
     if (!tolerance_server_heard(r->leader, m) && tool_server(&r->s, m->id)->present) {
         p = problem_add(r, PROBLEM_SERVER_LINK_DOWN, m->id, "metadata server %u is running, but the leader cannot reach it at %s", m->id,
                         m->endpoint);
-        p->cure = report_text(r, "check the network and firewall between %s and %s. If its address has changed, run `tercet set-address` "
-                              "on it", leader ? leader->endpoint : "the leader", m->endpoint);
+        p->cure = report_text(r, "check the network, MTU and firewall between %s and %s. If its address has changed, run "
+                              "`tercet set-address` on it", leader ? leader->endpoint : "the leader", m->endpoint);
     } else if (behind > MEMBER_BEHIND) {
         problem_add(r, PROBLEM_SERVER_LAGGING, m->id, "metadata server %u is %" PRIu64 " log entries behind the leader", m->id, behind);
     } else if (m->behind_ms > MEMBER_STUCK_MS && !m->learner && !m->full && tolerance_server_heard(r->leader, m)) {

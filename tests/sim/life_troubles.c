@@ -296,7 +296,7 @@ static const struct trouble {
     {"a link between servers fails one way", server_link_fails, .codes = {CODE(SERVER_LINK_DOWN)}},
     {"a link between nodes fails one way", node_link_fails, .codes = {CODE(NODE_LINK_DOWN)}},
     {"a node loses large packets", node_has_small_mtu, .codes = {CODE(NODE_UNREACHABLE)}},
-    {"a server loses large packets", server_has_small_mtu, .codes = {CODE(SERVER_UNREACHABLE)}},
+    {"a server loses large packets", server_has_small_mtu, .codes = {CODE(SERVER_LINK_DOWN)}},
     {"a disk is added", disk_is_added, .codes = {}},
 };
 
