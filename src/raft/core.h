@@ -84,6 +84,7 @@ struct raft {
     uint64_t term, vote;
     uint64_t incarnation;
     uint64_t state_seq, state_saved; /* newest asked for, newest durable */
+    uint64_t state_durable_at;       /* the last step that began with the two equal */
 
     enum raft_role role;
     uint64_t leader; /* 0 for unknown */

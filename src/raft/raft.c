@@ -69,7 +69,7 @@ struct raft *raft_new(const struct raft_cfg *cfg)
     c->rules_off |= (uint32_t)tc_test_value("TERCET_RAFT_RULES_OFF", 0);
     ASSERT(c->heartbeat < c->election_min && c->election_min <= c->election_max);
     r->rng = c->seed;
-    r->now = r->last_step = c->now;
+    r->now = r->last_step = r->state_durable_at = c->now;
     r->term = c->term;
     r->vote = c->vote;
     if (r->term < c->base_term) { /* see raft_restore_done() */
@@ -171,6 +171,8 @@ static void step_time(struct raft *r, uint64_t now)
 {
     now = MAX(now, r->last_step);
     r->now = now;
+    if (r->state_saved == r->state_seq)
+        r->state_durable_at = now;
     if (now - r->last_step > r->cfg.election_min / 2 && raft_rule(r, RAFT_RULE_STOOD_STILL)) {
         if (r->role == RAFT_LEADER)
             r->quorum_since = now;
@@ -486,7 +488,7 @@ void raft_get_status(const struct raft *r, struct raft_status *ret)
         .transferring = r->role == RAFT_LEADER && r->transferring,
         .installing = r->snap.installing || r->snap.id != 0,
         .parted = raft_parted(r),
-        .disk_wait = r->save_n ? r->now - r->save_since : 0,
+        .disk_wait = MAX(r->save_n ? r->now - r->save_since : 0, r->state_saved < r->state_seq ? r->now - r->state_durable_at : 0),
         .config_index = r->configs[r->n_configs - 1].index,
         .n_peers = raft_config_now(r)->n,
     };
