@@ -24,6 +24,8 @@ static void check_down(struct report *r, const struct status_node *n)
 
     if (n->state == NODE_UP || status_find_problem(&r->leader->newcomers, n->node))
         return;
+    if (n->state == NODE_SUSPECT && !node_has_reported(n) && n->has.pgs && !n->pgs) /* It has only just joined. */
+        return;
     if (node_has_reported(n))
         since = report_text(r, "for %.1f s", (double)n->silent_ms / 1000);
     if (n->has.pgs && !n->pgs && !n->coming)
@@ -122,8 +124,19 @@ static void check_admin(struct report *r, const struct status_node *n)
     }
 }
 
+static bool is_dispensable(struct report *r, const struct status_node *n)
+{
+    const char *name = report_text(r, "storage.%u", n->node);
+    struct stop_answer answer = tolerance_ok_to_stop(&r->s, &(struct status_texts){&name, 1}, 0);
+    const bool ok = answer.ok;
+
+    status_fini(&answer);
+    return ok;
+}
+
 static void check_disk_error(struct report *r, const struct status_node *n)
 {
+    char host[HOST_MAX_BYTES];
     bool fast = node_has_flag(n, NODE_FAST_DEVICE_ERROR);
     struct status_problem *p = problem_add(r, PROBLEM_NODE_DISK_ERROR, n->node, "storage node %u (%s) reports disk errors%s", n->node,
                                            n->endpoint, fast ? " on its fast device" : report_data_device(r, n));
@@ -131,6 +144,10 @@ static void check_disk_error(struct report *r, const struct status_node *n)
     if (fast)
         p->cure = report_text(r, "replace the fast device, not the data disk: mount a new one, and run `tercet node fast %u DIR --rebuild` "
                               "on its server", n->node);
+    else if (n->state == NODE_UP && !is_dispensable(r, n))
+        p->cure = report_text(r, "keep its disk for now, because the other nodes do not suffice: repair them first, and check whether its "
+                              "filesystem is frozen. If its disk cannot be read any more, run `systemctl stop tercet-storage@%u` on %s",
+                              n->node, report_host(n->endpoint, host));
     else
         p->cure = report_text(r, "replace the disk: %s. If `dmesg` shows no errors, first check whether its filesystem is frozen",
                               report_replace_disk(r, n));
@@ -160,7 +177,7 @@ static void check_node(struct report *r, const struct status_node *n)
     if (n->kept_chunks && n->state == NODE_UP)
         problem_add(r, PROBLEM_NODE_KEEPS_CHUNKS, n->node, "storage node %u (%s) keeps %" PRIu64 " chunk%s of groups that it has "
                     "left, because their current replicas or fragments are corrupt or incomplete", n->node, n->endpoint, n->kept_chunks,
-                    plural(n->kept_chunks));
+                    plural(n->kept_chunks))->severity = r->leader->losses_acknowledged ? SEVERITY_INFO : SEVERITY_WARNING;
     if (n->scrub.aside)
         check_aside(r, n);
     if (n->behind && !node_has_flag(n, NODE_FULL)) /* A full node is behind until it has space. */
