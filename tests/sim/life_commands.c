@@ -11,6 +11,7 @@
 #include "sim/life.h"
 
 #define APPROVAL_MS 12000
+#define ABANDON_MS 15000
 
 struct call {
     struct life_story *l;
@@ -142,7 +143,10 @@ bool life_recover(struct life_story *l)
 
     if (!life_ask(l, list_absent, &a) || !(a.n_dead + a.n_waiting))
         return false;
-    cluster_say_abandon(l->c, a.n_dead ? (struct wire_u64s){a.dead, a.n_dead} : (struct wire_u64s){a.waiting, a.n_waiting});
+    for (unsigned ms = 0; ms < ABANDON_MS; ms += 500) { /* The leader goes on only while the request is repeated. */
+        cluster_say_abandon(l->c, a.n_dead ? (struct wire_u64s){a.dead, a.n_dead} : (struct wire_u64s){a.waiting, a.n_waiting});
+        life_wait(l, 500);
+    }
     return true;
 }
 

@@ -121,7 +121,7 @@ static bool check_network(const struct advice *a)
     return a->node && (says(a, "firewall between them") || says(a, "no firewall blocks")) && life_repair_network(l, a->node->node, NULL);
 }
 
-/* The log says that the key file is invalid, or that the daemon cannot reach the others. */
+/* The log says that the disk hangs, that the key file is invalid, or that the daemon cannot reach the others. */
 static bool check_daemon(const struct advice *a)
 {
     struct life_story *l = a->l;
@@ -129,6 +129,11 @@ static bool check_daemon(const struct advice *a)
 
     if (!says(a, "check `systemctl status tercet-") || !server || (a->node && l->disks[a->node->id - 1].dead))
         return false;
+    if (a->node && a->node->server && l->disks[a->node->id - 1].frozen) {
+        l->disks[a->node->id - 1].frozen = false;
+        sim_node_freeze_disk(a->node->node, false);
+        return true;
+    }
     if (a->node ? a->node->server != NULL : a->server->server != NULL)
         return life_repair_network(l, a->node ? a->node->node : a->server->node, NULL);
     life_set_key(l, server, false);
@@ -150,6 +155,8 @@ static bool check_disk(const struct advice *a)
     } else if (disk && disk->frozen && says(a, "whether its filesystem is frozen")) {
         disk->frozen = false;
         sim_node_freeze_disk(machine, false);
+    } else if (a->node && a->node->server && disk->dead && says(a, "cannot be read any more, run `systemctl stop")) {
+        life_stop_node(a->node);
     } else if (disk && disk->other_data && !disk->dead && (says(a, "remove any other data") ? a->first : says(a, "free up space on the filesystem"))) {
         disk->other_data = false;
         sim_disk_others(sim_node_disk(machine), false);
@@ -270,17 +277,25 @@ static bool act(struct life_story *l, const json_t *problem)
     return false;
 }
 
-/* People do not always begin at the top, and the advice for one problem must not do harm because another is still there. */
+/*
+ * People do not always begin at the top, and the advice for one problem must not do harm because another is still there. After an action,
+ * they try the next problem if the list has not become shorter.
+ */
 static bool act_on_one(struct life_story *l, const json_t *problems)
 {
-    const size_t n = json_array_size(problems), start = n && !sim_below(&l->rng, 3) ? sim_below(&l->rng, n) : 0;
+    const size_t n = json_array_size(problems);
+    const size_t start = n == l->listed ? l->acted_on + 1 : n && !sim_below(&l->rng, 3) ? sim_below(&l->rng, n) : 0;
 
     for (size_t i = 0; i < n; i++) {
         const json_t *p = json_array_get(problems, (start + i) % n);
 
-        if (life_is_serious(p) && !json_object_get(p, "cause") && act(l, p))
+        if (life_is_serious(p) && !json_object_get(p, "cause") && act(l, p)) {
+            l->listed = n;
+            l->acted_on = (start + i) % n;
             return true;
+        }
     }
+    l->listed = 0;
     return false;
 }
 

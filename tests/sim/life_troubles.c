@@ -137,6 +137,13 @@ static void other_data_fills_server(struct target *t)
     sim_disk_others(sim_node_disk(t->server->node), true);
 }
 
+/* With a class, this fills the class. */
+static void user_fills_cluster(struct target *t)
+{
+    while (life_write_file(t->l, DENSE_BYTES, -TC_E_NOSPC) == 0)
+        ;
+}
+
 /* A server notices this only when it writes. */
 static void server_disk_freezes(struct target *t)
 {
@@ -179,8 +186,11 @@ static void block_is_lost(struct target *t)
 
 static void disk_rots(struct target *t)
 {
-    corrupt(t->node, "-", 24);
-    life_scrub(t->l);
+    for (unsigned i = 0; i < 8; i++) { /* A fragment counts only once, and a node may have few. */
+        corrupt(t->node, "-", 24);
+        life_scrub(t->l);
+        life_wait(t->l, 3000);
+    }
 }
 
 static void damage_stopped_node(struct target *t, const char *what)
@@ -297,6 +307,7 @@ static const struct trouble {
     {"a link between nodes fails one way", node_link_fails, .codes = {CODE(NODE_LINK_DOWN)}},
     {"a node loses large packets", node_has_small_mtu, .codes = {CODE(NODE_UNREACHABLE)}},
     {"a server loses large packets", server_has_small_mtu, .codes = {CODE(SERVER_LINK_DOWN)}},
+    {"the user fills the cluster", user_fills_cluster, .codes = {CODE(CLUSTER_FULL)}},
     {"a disk is added", disk_is_added, .codes = {}},
 };
 
@@ -411,10 +422,13 @@ static void suffer_two(struct life_story *l, bool has_class)
 {
     const uint64_t file = prepare(l, has_class);
     struct target targets[2] = {pick_target(l, file), pick_target(l, file)};
+    const struct trouble *drawn[2];
     unsigned destroyed = 0;
 
+    for (unsigned i = 0; i < 2; i++)
+        drawn[i] = &troubles[sim_below(&l->rng, ARRAY_SIZE(troubles))];
     for (unsigned i = 0; i < 2 && !l->c->failed; i++) {
-        const struct trouble *trouble = &troubles[sim_below(&l->rng, ARRAY_SIZE(troubles))];
+        const struct trouble *trouble = drawn[drawn[1]->strike == user_fills_cluster ? 1 - i : i]; /* The other may block writes. */
 
         strike(trouble, &targets[i]);
         destroyed += trouble->destroys;
