@@ -124,6 +124,10 @@ sim_life = executable('sim-life', 'life_commands.c', 'life_hosts.c', 'life_main.
   'life_status.c', 'life_troubles.c', 'life_user.c', 'seed_runner.c', link_with: cluster_lib,
   include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
 test('sim life', sim_life, args: ['--runs=6'] + fewer, suite: 'sim', timeout: 600, env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
+if not sanitized
+  # Each trouble alone, without and with a storage class.
+  test('sim life each', sim_life, args: ['--seed=0', '--runs=54'], suite: 'sim', timeout: 600, env: {'TC_STORY': 'each'})
+endif
 
 # The oracle for replicas, under combined faults.
 sim_custody = executable('sim-custody', 'custody_main.c', 'custody_faults.c', 'custody_work.c', link_with: [oracle_lib, cluster_lib],
