@@ -18,22 +18,23 @@ SERVERS = 'm1', 'm2', 'm3'
 
 
 def replace():
-    """A storage node's disk is rebuilt by itself, then one needs confirmation, and then a metadata server gets a new disk."""
+    """A storage node's disk is swapped, then replaced by one at another path, and then a metadata server gets a new disk."""
     section = 'operating.md', 'Replace a disk'
     with Drill() as d:
         d.make_files()
         writer = d.start_writer()
-        for confirm in False, True:
+        for same_path in True, False:
             old = d.status('m1')['stores'][1]['store']
-            d['m1'].sh('tercet node maintenance 2 ' + ('on' if confirm else 'off'))
-            d.guide(*section, blocks=[0])
-            d['m2'].mount_disk()
-            writer.continues()
-            d.guide(*section, blocks=[1])
-            if confirm:
-                wait_until('the node waits for its disk', lambda: d.status('m1')['newcomers'], 60)
+            if same_path:
+                d['m1'].sh('tercet node maintenance 2 on')  # It then needs the command's confirmation.
+                d.guide(*section, blocks=[1])
+                d['m2'].mount_disk()
+                writer.continues()
                 d.guide(*section, blocks=[2])
                 d['m1'].sh('tercet node maintenance 2 off')
+            else:
+                d['m2'].mount_disk(at='/srv/disk2')
+                d.guide(*section, blocks=[0])
             wait_until('the old disk is forgotten', lambda: old not in [node['store'] for node in d.status('m1')['stores']], 120)
             d.wait_healthy('m1')
         d.guide(*section, blocks=[3])
