@@ -129,6 +129,7 @@ static bool is_concluded(enum problem_code code)
         PROBLEM_NO_QUORUM,     PROBLEM_NO_LEADER,        PROBLEM_SERVER_DOWN,      PROBLEM_SERVER_EMPTY,     PROBLEM_SERVER_NEARLY_FULL,
         PROBLEM_SERVER_LAGGING, PROBLEM_SERVER_REBUILDING, PROBLEM_NODE_DOWN,      PROBLEM_NODE_CATCHING_UP, PROBLEM_NODE_FULL,
         PROBLEM_NODE_NEARLY_FULL, PROBLEM_PGS_UNAVAILABLE, PROBLEM_CLOCK_AHEAD,    PROBLEM_EXPIRY_DELAYED,
+        PROBLEM_REPLICATION_LOW, /* A cluster that cannot have more replicas is healthy, and its verdict says that it is not redundant. */
     };
 
     for (size_t i = 0; i < ARRAY_SIZE(codes); i++) {
