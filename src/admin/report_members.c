@@ -224,6 +224,8 @@ static struct census take_census(const struct report *r)
     return c;
 }
 
+#define MOUNT_DISKS "mount the disks and restart those servers; only if the disks are permanently lost, use `tercet meta recover`"
+
 /* There is no leader, and some servers are empty although others have the cluster. */
 static void report_blank(struct report *r)
 {
@@ -236,7 +238,20 @@ static void report_blank(struct report *r)
     problem_add(r, PROBLEM_SERVER_EMPTY, ids.n == 1 ? (uint32_t)ids.items[0] : 0,
                 "no leader: metadata server%s %s %s; are the disks mounted?", plural(ids.n), report_ids(r, &ids, ", "),
                 ids.n > 1 ? "have empty data directories" : "has an empty data directory")
-        ->cure = "mount the disks and restart those servers; only if the disks are permanently lost, use `tercet meta recover`";
+        ->cure = MOUNT_DISKS;
+}
+
+/* The last leader had begun to rebuild so many servers that the rest cannot elect another. */
+static void report_rebuilt(struct report *r)
+{
+    struct status_numbers ids = {0};
+
+    STATUS_FOREACH(m, *group_of(r)) {
+        if (!m->learner && tool_server(&r->s, m->id)->role == SERVER_LEARNER)
+            *STATUS_APPEND(&r->pool, ids) = m->id;
+    }
+    problem_add(r, PROBLEM_NO_LEADER, 0, "no leader: metadata server%s %s started without %s data, and cannot vote; are the disks mounted?",
+                plural(ids.n), report_ids(r, &ids, ", "), ids.n > 1 ? "their" : "its")->cure = MOUNT_DISKS;
 }
 
 #define START_MAJORITY "start metadata servers until a majority is running, and check the network to them; no data is lost in the meantime"
@@ -261,6 +276,8 @@ static void check_quorum(struct report *r, const struct census *c)
         problem_add(r, PROBLEM_NO_LEADER, 0, "no leader: %u of %u metadata servers respond, but %u of them cannot vote before being "
                     "rebuilt", c->up, c->voters, c->rebuilt)
             ->cure = "start the metadata servers that are down, and check the network to them";
+    else if (!r->leader->present && 2 * (c->up - c->rebuilt) <= c->voters)
+        report_rebuilt(r);
     else if (!r->leader->present)
         problem_add(r, PROBLEM_NO_LEADER, 0, "no leader: %u of %u metadata servers respond, but they have not elected one", c->up,
                     c->voters);
