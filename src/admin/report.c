@@ -184,6 +184,16 @@ static void check_clients(struct report *r)
             ->subject.name = *name;
 }
 
+/* A server that has been added already needs only its vote. */
+static const char *with_standby(struct report *r, const char *otherwise)
+{
+    STATUS_FOREACH(m, r->leader->members) {
+        if (m->standby)
+            return report_text(r, "run `tercet meta promote %u` once that server has caught up", m->id);
+    }
+    return otherwise;
+}
+
 static void check_cluster(struct report *r)
 {
     const struct meta_status *leader = r->leader;
@@ -194,7 +204,7 @@ static void check_cluster(struct report *r)
     if (r->tolerance.level == TOLERANCE_AT_RISK) {
         struct status_problem *p = problem_add(r, PROBLEM_AT_RISK, r->tolerance.node, "%s", r->tolerance.text);
 
-        p->cure = r->tolerance.action;
+        p->cure = r->tolerance.cause == PROBLEM_TOO_FEW_SERVERS ? with_standby(r, r->tolerance.action) : r->tolerance.action;
         p->subject.kind = r->tolerance.node ? SUBJECT_STORAGE : SUBJECT_CLUSTER;
     }
     check_clients(r);

@@ -116,8 +116,8 @@ static void check_admin(struct report *r, const struct status_node *n)
         p->cure = report_text(r, CURE_WITHHELD ". Otherwise run `tercet node drain %u --cancel`", n->node);
         p->severity = SEVERITY_WARNING;
     } else if (n->admin == ADMIN_DRAIN) {
-        p = problem_add(r, PROBLEM_NODE_DRAINING, n->node, "storage node %u is being drained: %" PRIu64 " %sgroups left%s", n->node, left,
-                        n->holder_groups ? "" : "placement ", stuck ? ", some of which have no node to move to" : "");
+        p = problem_add(r, PROBLEM_NODE_DRAINING, n->node, "storage node %u is being drained: %" PRIu64 " %sgroup%s left%s", n->node, left,
+                        n->holder_groups ? "" : "placement ", plural(left), stuck ? ", some of which have no node to move to" : "");
         p->cure = report_text(r, "%sfollow the progress with `tercet node drain %u`, or add --cancel to stop the drain",
                               stuck ? "add a storage node, or restore one that is down, full or in maintenance; " : "", n->node);
         p->severity = stuck ? SEVERITY_WARNING : SEVERITY_INFO;
@@ -297,7 +297,9 @@ static void check_pgs(struct report *r, bool nodes_absent)
     if (pgs->total == 0)
         problem_add(r, PROBLEM_TOO_FEW_NODES, 0, "only %zu of %u required storage nodes have registered, so no data can be stored yet",
                     leader->nodes.n, leader->n)
-            ->cure = "start the remaining storage nodes; until then, files can be created but not written";
+            ->cure = report_text(r, "%s; until then, files can be created but not written",
+                                 leader->has.stores_configured && leader->stores_configured < leader->n
+                                     ? "add servers with `tercet join`" : "start the remaining storage nodes");
     if (pgs->undersized)
         problem_add(r, PROBLEM_PGS_UNDERSIZED, 0, "%" PRIu64 " of %" PRIu64 " placement groups have too few replicas to accept writes",
                     pgs->undersized, pgs->total);

@@ -127,7 +127,8 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_NODE_NEARLY_FULL, "node_nearly_full", STORAGE, WARNING, CURE_NODE_DISK) \
     P(PROBLEM_NODE_RESERVE_SPENT, "node_reserve_spent", STORAGE, WARNING, CURE_RESERVE) \
     P(PROBLEM_SCRUB_OVERDUE, "scrub_overdue", STORAGE, WARNING, \
-      "run `tercet scrub node N`; if that is slow, raise the rate in the [scrub] section of the configuration") \
+      "run `tercet scrub node N`; if that is slow, repeat it with --rate=200, and raise the rate in the [scrub] section of the " \
+      "configuration") \
     P(PROBLEM_NODE_CATCHING_UP, "node_catching_up", STORAGE, WARNING, "no action is needed; it catches up automatically") \
     P(PROBLEM_NODE_MAINTENANCE, "node_maintenance", STORAGE, INFO, NULL) \
     P(PROBLEM_NODE_DRAINING, "node_draining", STORAGE, INFO, NULL) \

@@ -224,6 +224,18 @@ void replication_request(struct meta_server *s, const struct request *q)
 
 /* ---- status ---- */
 
+/* The replication factor before the change, or 0 if only the quorums change. */
+static uint32_t previous_factor(struct meta_server *s)
+{
+    const struct map_pg *pg;
+
+    for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
+        if (pg->quorums.n != fsm_replication(s->fsm).n)
+            return pg->quorums.n;
+    }
+    return 0;
+}
+
 /* Reports the first storage node that may keep the change from finishing. */
 static void status_obstacle(struct meta_server *s, struct meta_status *d)
 {
@@ -232,7 +244,9 @@ static void status_obstacle(struct meta_server *s, struct meta_status *d)
 
     for (uint32_t i = 0; i < n && !stores_unheard(s); i++) {
         const struct meta_store *h = store_find_health(s, st[i].store);
+        struct status_problem *p;
         const char *why;
+        uint32_t previous;
 
         if (st[i].state == STORE_REPLACED || st[i].admin == STORE_DRAIN)
             continue;
@@ -244,8 +258,11 @@ static void status_obstacle(struct meta_server *s, struct meta_status *d)
         if (!why)
             continue;
         d->replication.obstacle = status_format(&d->pool, "storage node %" PRIu32 " %s", st[i].node, why);
-        problem_add(d, PROBLEM_REPLICATION_BLOCKED, st[i].node, "the change of the replication factor may not finish while %s",
-                    d->replication.obstacle);
+        p = problem_add(d, PROBLEM_REPLICATION_BLOCKED, st[i].node, "the change of the replication factor may not finish while %s",
+                        d->replication.obstacle);
+        previous = previous_factor(s);
+        if (previous)
+            p->cure = status_format(&d->pool, "return that node to service, or go back with `tercet replicas %" PRIu32 "`", previous);
         return;
     }
 }

@@ -189,7 +189,7 @@ static void add_problems(struct meta_server *s, struct meta_status *d, const str
     if (r->refused) {
         d->snapshot_refused = tc_error_name(r->refused);
         p = problem_add(d, PROBLEM_SERVER_REBUILD_FAILED, d->id, "metadata server %u cannot install the leader's Raft snapshot: %s", d->id,
-                        d->snapshot_refused);
+                        tc_strerror(r->refused));
         p->cure = r->refused == -TC_E_NOSPC
                       ? "free up space on the filesystem that holds its data directory; the transfer is retried automatically"
                       : "check its disk and its log; the transfer is retried automatically";
