@@ -85,6 +85,8 @@ bool report_refused(const struct report *r);
 /* ---- report_storage.c, report_space.c, report_clocks.c ---- */
 
 #define CURE_AS_FOR_CLUSTER "add disks or delete files, as suggested for the cluster"
+#define CURE_CLIENT_NETWORK "check the network and firewall between them, and that the node's address is reachable from other hosts"
+#define CURE_CLIENTS_RETRY "no action is needed yet: the node has only just come back, and clients try it again every few seconds"
 
 void report_storage(struct report *r);
 /* The steps that put a node on a new disk, as a clause. */

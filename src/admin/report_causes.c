@@ -23,13 +23,15 @@ static const struct rule {
     {PROBLEM_NODE_SMART_FAILING, true, {NODE_FAILURES}},
     {PROBLEM_NODE_REPAIRED, true, {NODE_FAILURES, PROBLEM_NODE_SMART_FAILING, PROBLEM_NODE_QUARANTINE}},
     {PROBLEM_NODE_INDEX_GAPS, true, {NODE_FAILURES}},
-    {PROBLEM_NODE_QUARANTINE, true, {NODE_FAILURES}},
+    {PROBLEM_NODE_QUARANTINE, true, {NODE_FAILURES, PROBLEM_NODE_INDEX_GAPS}},
     {PROBLEM_NODE_CATCHING_UP, true, {NODE_FAILURES, PROBLEM_NODE_INDEX_GAPS, PROBLEM_NODE_LINK_DOWN}},
     {PROBLEM_NODE_CATCHING_UP, false, {PROBLEM_PGS_MOVING, PROBLEM_HOLDERS_MOVING}},
     {PROBLEM_SERVER_LINK_DOWN, true, {PROBLEM_SERVER_DISK_HUNG, PROBLEM_SERVER_OLD_VERSION, PROBLEM_SERVER_FAILED, PROBLEM_SERVER_FULL}},
     {PROBLEM_SERVER_LAGGING, true, {PROBLEM_SERVER_DISK_HUNG, PROBLEM_SERVER_FAILED, PROBLEM_SERVER_FULL, PROBLEM_SERVER_DOWN}},
     {PROBLEM_SERVER_REBUILDING, true, {PROBLEM_SERVER_REBUILD_FAILED, PROBLEM_SERVER_FAILED, PROBLEM_SERVER_DOWN}},
+    {PROBLEM_SERVER_REBUILD_FAILED, true, {PROBLEM_SERVER_FULL}},
     {PROBLEM_SERVER_OLD_VERSION, true, {PROBLEM_SERVER_DOWN}},
+    {PROBLEM_SERVER_FULL, false, {PROBLEM_METADATA_FULL}},
     {PROBLEM_PGS_DEGRADED, false, {NODE_FAILURES, PROBLEM_NODE_UNREACHABLE}},
     {PROBLEM_PGS_MOVING, false, {NODE_FAILURES}},
     {PROBLEM_PGS_INCOMPLETE, false, {PROBLEM_NODE_FULL}},
@@ -100,6 +102,16 @@ static const struct status_problem *first_on_host(const struct search *s, const 
     return NULL;
 }
 
+/* A client that is cut off fails to reach every node. */
+static const struct status_problem *first_with_advice(const struct search *s, const struct status_problem *p)
+{
+    for (const struct status_problem *c = s->first; c < p; c++) {
+        if (c->code == p->code && strcmp(c->cure, p->cure) == 0)
+            return c;
+    }
+    return NULL;
+}
+
 /* The nodes at both ends report a broken link. */
 static const struct status_problem *first_with_link(const struct search *s, const struct status_problem *p)
 {
@@ -136,26 +148,48 @@ static const struct status_problem *cause_of_risk(const struct search *s, const 
                              PROBLEM_SERVER_UNREACHABLE, PROBLEM_SERVER_UNRESOLVED, PROBLEM_SERVER_MISDIRECTED), &server);
         c = c ? c : find(s, p, CODES(PROBLEM_SERVER_LINK_DOWN, PROBLEM_SERVER_REBUILDING, PROBLEM_SERVER_LAGGING), &server);
     }
+    if (!c && t->cause == PROBLEM_PGS_MOVING)
+        c = find(s, p, CODES(PROBLEM_REPLICATION_BLOCKED), NULL);
     return c || !t->cause ? c : find(s, p, CODES(t->cause), NULL);
+}
+
+/* A cluster that lacks space only beside one disk, which other data has filled, needs neither new disks nor deletions. */
+static const struct status_problem *cause_of_fill(const struct search *s, const struct status_problem *p)
+{
+    const struct status_growth *growth = &s->r->leader->capacity.to_relieve;
+    const struct status_node *n = growth->disks.n == 1 ? status_find_node(s->r->leader, growth->disks.items[0].beside) : NULL;
+
+    if (!n || !n->crowded || !strstr(p->cure, "or delete at least")) /* Otherwise it is about a storage class. */
+        return NULL;
+    return find(s, p, CODES(PROBLEM_NODE_FULL, PROBLEM_NODE_NEARLY_FULL), &(struct status_subject){.kind = SUBJECT_STORAGE, .id = n->node});
 }
 
 static const struct status_problem *direct_cause(const struct search *s, const struct status_problem *p)
 {
     const struct status_node *n = p->subject.kind == SUBJECT_STORAGE ? status_find_node(s->r->leader, p->subject.id) : NULL;
+    const struct status_placement *placement = &s->r->leader->placement;
     const struct status_problem *c = NULL;
 
     if (p->code == PROBLEM_AT_RISK)
         return cause_of_risk(s, p);
     if (p->code == PROBLEM_SERVER_KEY_FILE || p->code == PROBLEM_NODE_KEY_FILE)
         return first_on_host(s, p, p->code == PROBLEM_NODE_KEY_FILE ? PROBLEM_SERVER_KEY_FILE : PROBLEM_NODE_KEY_FILE);
+    if (p->code == PROBLEM_CLUSTER_FULL)
+        return cause_of_fill(s, p);
     if (p->code == PROBLEM_CLOCK_OFFSET)
         return first_on_host(s, p, p->code);
     if (p->code == PROBLEM_NODE_LINK_DOWN)
         return first_with_link(s, p);
     if (p->code == PROBLEM_NODE_CORRUPT && n && n->scrub.lost == n->scrub.unrepaired)
         return find(s, p, CODES(PROBLEM_DATA_LOST), NULL);
+    if (p->code == PROBLEM_NODE_DRAINING && p->severity > SEVERITY_INFO && placement->withheld >= placement->stuck)
+        return find(s, p, CODES(PROBLEM_MOVES_WITHHELD), NULL);
     if (strncmp(p->cure, CURE_AS_FOR_CLUSTER, strlen(CURE_AS_FOR_CLUSTER)) == 0)
         return find(s, p, CODES(PROBLEM_CLUSTER_FULL), NULL);
+    if (strcmp(p->cure, CURE_CLIENT_NETWORK) == 0)
+        return first_with_advice(s, p);
+    if (strcmp(p->cure, CURE_CLIENTS_RETRY) == 0)
+        return find(s, p, CODES(PROBLEM_NODE_CATCHING_UP), &p->subject);
     if (strcmp(p->cure, CURE_NODES_DOWN) == 0)
         return find(s, p, CODES(NODE_FAILURES), NULL);
     for (const struct rule *rule = rules; rule < rules + ARRAY_SIZE(rules) && !c; rule++)

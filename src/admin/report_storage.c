@@ -6,6 +6,8 @@
 #include "admin/quarantine.h"
 #include "admin/status_documents.h"
 
+#define CLIENTS_RETRY_MS 10000 /* for a client to try a node again, and to tell the leader in its next heartbeat */
+
 /* ---- one node ---- */
 
 const char *report_replace_disk(struct report *r, const struct status_node *n)
@@ -185,7 +187,7 @@ static void check_node(struct report *r, const struct status_node *n)
     if (n->mute_to)
         problem_add(r, PROBLEM_NODE_UNREACHABLE, n->node, "%" PRIu64 " client%s cannot reach storage node %u (%s), although it is up",
                     n->mute_to, plural(n->mute_to), n->node, n->endpoint)
-            ->cure = "check the network and firewall between them, and that the node's address is reachable from other hosts";
+            ->cure = n->seen.present && !n->seen.at_least && n->seen.since_ms < CLIENTS_RETRY_MS ? CURE_CLIENTS_RETRY : CURE_CLIENT_NETWORK;
     check_admin(r, n);
 }
 

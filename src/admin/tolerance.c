@@ -122,6 +122,7 @@ static void describe_holders(const struct topology *t, struct tolerance *v)
         return;
     }
     append(v, "some holder groups %s", t->holder_missing ? "have lost a node" : "have more nodes on one machine than their code can lose");
+    v->cause = t->holder_missing ? PROBLEM_UNKNOWN : PROBLEM_ZONES_MISSING;
     v->action = "add disks of the kind that their class uses to the servers that have the fewest, and give the storage nodes of each "
                 "server the same `zone`";
 }
@@ -172,6 +173,7 @@ static void describe_cause(const struct topology *t, const struct critical *c, s
         describe_holders(t, v);
     } else if (t->replaced && !moving && storage_machines(t) < t->n) {
         append(v, "replicas are missing, and too few servers have a storage node");
+        v->cause = PROBLEM_PGS_DEGRADED;
         v->action = "run `tercet join HOST DIR` on a server that has no storage node";
     } else if (t->replaced || moving) {
         append(v, "replicas are being rebuilt or moved");
@@ -187,6 +189,7 @@ static void describe_cause(const struct topology *t, const struct critical *c, s
         v->action = "run `tercet join HOST DIR` on a server that has no storage node in service";
     } else {
         append(v, "some placement groups %s several replicas on one machine", t->sets ? "have" : "may have");
+        v->cause = PROBLEM_ZONES_MISSING;
         v->action = "make sure that every server has free space, and give the storage nodes of each server the same `zone` in the "
                     "configuration";
     }
