@@ -86,6 +86,17 @@ foreach cases : ['test-cases-admin',
     env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent', 'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 endforeach
 
+# Scripted cases that follow the advice of `tercet status`.
+advice_lib = static_library('advice', 'advice.c', include_directories: tests_inc, dependencies: [check_dep, sim_dep])
+foreach subject : ['files', 'holders', 'nodes', 'servers', 'space']
+  cases = 'test-cases-advice-' + subject
+  test(cases,
+    executable(cases, cases + '.c', link_with: [advice_lib, scene_lib, cluster_lib], include_directories: tests_inc,
+      override_options: cold_code, dependencies: [check_dep, sim_dep, meta_dep, storage_dep, client_dep, admin_dep]),
+    protocol: 'tap', suite: 'sim', timeout: 300,
+    env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent', 'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
+endforeach
+
 # Sanitizer builds repeat only the first seeds of each random run.
 fewer = sanitized ? ['--runs=1'] : []
 fewer_varied = sanitized ? ['--runs=2'] : []

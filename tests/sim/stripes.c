@@ -92,7 +92,7 @@ void finders_enable(bool on)
 void stripes_abort(const char *why)
 {
     cluster_dump_log();
-    for (const struct known_stripe *st = scene.c->stripes->stripes; st; st = st->hh.next) {
+    for (const struct known_stripe *st = scene.c->stripes ? scene.c->stripes->stripes : NULL; st; st = st->hh.next) {
         if (st->fragments)
             (void)fprintf(stderr, "%s\n", stripe_describe(st));
     }
