@@ -503,7 +503,6 @@ const struct family key_command = {
     .examples = "tercet key add web1 | ssh web1 tercet key install\n"
                 "tercet key add backup --read-only --from=10.0.3.0/24 | tercet key install --key=backup.key\n"
                 "ssh m1 cat /etc/tercet/key | tercet key install    # on a new server\n"
-                "tercet key list\n"
                 "tercet key renew web1 | ssh web1 tercet key install --replace\n"
                 "tercet key revoke web1\n"
                 "tercet key rotate --ssh=ssh             # a new cluster key, and a renewed key on each client\n"
