@@ -186,8 +186,11 @@ static char *next_field(char **rest, struct user *u)
 
 static bool is_directory_next(const char *rest)
 {
-    struct input_span s = input_trim(input_span_of(rest ? rest : ""));
+    struct input_span s;
 
+    if (!rest)
+        return false;
+    s = input_trim(input_span_of(rest));
     (void)input_quoted(s, INPUT_COMMENT_MARKS, &s);
     return s.n > 0 && *s.p == '/';
 }

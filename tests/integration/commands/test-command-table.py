@@ -28,7 +28,8 @@ ARGUMENTS = {
     'top': '--count=1', 'stats': '--count=1', 'node maintenance': '2 on', 'node fast': '1 /srv/disk2', 'meta add': '9 tcp://m9:7101',
     'node kind': '2 hdd', 'class edit': 'default --disks=any',
     'meta dump': '/srv/dump', 'meta load': '/srv/dump', 'client evict': '1', 'replicas': '2', 'names': 'sync',
-    'key new': '--replace', 'key install': '--replace', 'key add': 'new', 'key plaintext': 'everywhere', 'gateway user': 'new', 'gateway token': 'new',
+    'key new': '--replace', 'key install': '--replace', 'key add': 'new', 'key plaintext': 'everywhere',
+    'gateway user': 'new', 'gateway token': 'new',
     'gateway s3key': 'new', 'lock set': D + ' --keep=1d', 'lock policy': '--max=1d',
 }
 # The machine that runs a command, if it is not the first. The fourth is a server without metadata, and the fifth is fresh.

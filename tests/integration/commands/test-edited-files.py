@@ -194,8 +194,10 @@ def key_files(top):
     key = 'A' * 43
     plain = 'tercet-server 1 %s\n' % key
     for form in ('; note\n\u00a0Tercet-Server\t1\u00a0 %s\u00a0', 'tercet-server 1 %s # since May', '"tercet-server 1 %s" ; ' + 'x' * 300):
-        assert 'already holds this key' in run('tercet', 'key', 'install', '--key=' + write(top + '/key', form % key), stdin=plain.encode())[1]
-    assert 'unexpected text after the key' in run('tercet', 'key', 'install', '--key=' + top + '/new', stdin=plain[:-1].encode() + b' May')[1]
+        said = run('tercet', 'key', 'install', '--key=' + write(top + '/key', form % key), stdin=plain.encode())[1]
+        assert 'already holds this key' in said, (form, said)
+    said = run('tercet', 'key', 'install', '--key=' + top + '/new', stdin=plain[:-1].encode() + b' May')[1]
+    assert 'unexpected text after the key' in said, said
 
 
 @suite.case
