@@ -94,6 +94,9 @@ static void late_problem(struct meta_server *s, struct meta_status *d, uint64_t 
     else
         p = problem_add(d, PROBLEM_SCHEDULE_LATE, 0, "the scheduled snapshot of %s is late by %llu minutes", quoted,
                         (unsigned long long)(late_ns / NS_PER_S / 60));
+    if (!refusal)
+        p->cure = status_format(&d->pool, "fix any other problems first; `tercet snapshot create MOUNT%s manual`, where MOUNT is the mount "
+                                "point, shows why it fails", quoted);
     p->subject.name = survey_path(s, d, dir);
     free(quoted);
 }
