@@ -45,7 +45,7 @@ static void cut_writer_from_nodes(bool cut)
 
 static void fail_to_take_a_snapshot(struct actor *a)
 {
-    FAILS(BUSY, a_snapshot(a, INO_ROOT, "s"));
+    FAILS(BUSY, a_snapshot(a, INO_ROOT, "manual"));
 }
 
 START_TEST(a_writer_does_not_flush_for_a_snapshot)
@@ -57,7 +57,7 @@ START_TEST(a_writer_does_not_flush_for_a_snapshot)
     allow_entries(2);
     FOLLOW(SNAPSHOT_FAILED, "try again, and check the clients that use this file") {
         cut_writer_from_nodes(false);
-        snapshot_take("s");
+        snapshot_take("manual");
     }
 }
 END_TEST
@@ -154,7 +154,8 @@ START_TEST(a_writer_delays_a_schedule)
     cut_writer_from_nodes(true);
     set_clocks(2 * HOUR_NS);
     allow_entries(3);
-    FOLLOW(SCHEDULE_LATE, "fix any other problems first") {
+    FOLLOW(SCHEDULE_LATE, "fix any other problems first; `tercet snapshot create MOUNT/ manual`") {
+        as_client(fail_to_take_a_snapshot, NULL);
         FOLLOW(NODE_UNREACHABLE, "check the network and firewall between them")
             cut_writer_from_nodes(false);
     }

@@ -99,6 +99,38 @@ START_TEST(a_removed_server_is_added_again)
 }
 END_TEST
 
+START_TEST(a_removed_server_is_restarted_and_added)
+{
+    advice_start(0);
+    server_at(3)->leaving = true;
+    ck_assert(tercet_meta(META_REMOVE, 3));
+    run_ms(10000);
+    restart(server_at(3));
+    FOLLOW(SERVER_NOT_MEMBER, "`tercet meta add 3`") {
+        ck_assert(tercet_meta(META_ADD, 3));
+        FOLLOW(SERVER_STANDBY, "run `tercet meta promote 3`")
+            ck_assert(tercet_meta(META_PROMOTE, 3));
+    }
+}
+END_TEST
+
+START_TEST(a_server_is_downgraded)
+{
+    struct member *m = NULL;
+
+    advice_start(0);
+    m = some_follower();
+    member_kill(m);
+    sim_disk_erase(server_disk(m));
+    scene.c->opt.level = LEVEL_CLASSES;
+    member_boot(m);
+    FOLLOW(SERVER_OLD_VERSION, "upgrade it to the version that the other metadata servers run") {
+        scene.c->opt.level = 0;
+        restart(m);
+    }
+}
+END_TEST
+
 static void upgrade(struct member *m)
 {
     scene.c->opt.level = 0;
@@ -348,10 +380,10 @@ int main(void)
 {
     const TTest *const tests[] = {
         a_majority_stops, the_servers_cannot_reach_each_other, two_disks_are_not_mounted, the_leader_writes_to_bare_mount_points,
-        a_removed_server_is_added_again, an_upgrade_is_completed, a_link_delays_the_log, a_disk_is_replaced,
-        a_disk_has_no_space_for_the_raft_snapshot, a_database_is_corrupt_while_the_others_are_down, other_data_fills_all_disks,
-        other_data_nearly_fills_a_disk, no_space_can_be_reserved, the_servers_restart_without_the_nodes,
-        the_nodes_have_no_space_for_backups,
+        a_removed_server_is_added_again, a_removed_server_is_restarted_and_added, a_server_is_downgraded, an_upgrade_is_completed,
+        a_link_delays_the_log, a_disk_is_replaced, a_disk_has_no_space_for_the_raft_snapshot,
+        a_database_is_corrupt_while_the_others_are_down, other_data_fills_all_disks, other_data_nearly_fills_a_disk,
+        no_space_can_be_reserved, the_servers_restart_without_the_nodes, the_nodes_have_no_space_for_backups,
     };
 
     return cases_run("advice-servers", tests, ARRAY_SIZE(tests));

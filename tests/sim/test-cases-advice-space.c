@@ -35,9 +35,12 @@ static int delete_file(struct actor *a, const char *name)
     return a_unlink(a, INO_ROOT, name, false);
 }
 
+/* In a full cluster, the file may have expired early. */
 static int drop_from_trash(struct actor *a, const char *name)
 {
-    return a_drop(a, INO_ROOT, name);
+    const int r = a_drop(a, INO_ROOT, name);
+
+    return r == -TC_E_NOENT ? 0 : r;
 }
 
 struct job {
@@ -132,6 +135,8 @@ START_TEST(files_fill_the_cluster)
         mib = (unsigned)((size_at(strstr(advice_text(), "delete at least ") + strlen("delete at least ")) + MIB - 1) / MIB);
         for_files(delete_file, 0, mib);
         for_files(drop_from_trash, 0, mib);
+        run_ms(2000);
+        set_clocks(HOUR_NS); /* An early expiry is a warning for so long. */
     }
 }
 END_TEST
