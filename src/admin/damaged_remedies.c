@@ -16,8 +16,9 @@ static int offer(struct storage_query *q, struct chunk_id chunk, bool striped, s
 
     for (unsigned i = 0; i < n; i++) {
         const struct supply_blocks_req body = {.chunk = chunk, .stripes = striped, .store = nodes[i]->store};
-        const struct rpc_request req = {.type = MSG_SUPPLY_BLOCKS, .cluster = q->tag, .body = &body, .payload = bytes, .stores = &body.store,
-                                        .timeout_ms = striped ? STRIPE_TIMEOUT_MS : DATA_TIMEOUT_MS, .pool = &q->connections};
+        const struct rpc_request req = {.type = MSG_SUPPLY_BLOCKS, .cluster = q->tag, .body = &body, .payload = bytes,
+                                        .stores = &body.store, .timeout_ms = striped ? STRIPE_TIMEOUT_MS : DATA_TIMEOUT_MS,
+                                        .pool = &q->connections};
         struct rpc_answer answer = {0};
 
         if (nodes[i]->state == STORE_REPLACED)

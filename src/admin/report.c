@@ -139,11 +139,13 @@ static bool is_concluded(enum problem_code code)
     return false;
 }
 
-/* Returns the key under which @p is in a set of problems. */
-static const char *identity_of(struct report *r, const struct status_problem *p)
+static bool is_listed(const struct report *r, const struct status_problem *p)
 {
-    return report_text(r, "%s %u %u %s", p->code ? problem_code_words[p->code] : p->code_text, p->subject.kind, p->subject.id,
-                       p->subject.name ? p->subject.name : "");
+    STATUS_FOREACH(q, r->problems) {
+        if (q->code == p->code && report_same_subject(&q->subject, &p->subject) && (p->code || strcmp(q->code_text, p->code_text) == 0))
+            return true;
+    }
+    return false;
 }
 
 /*
@@ -152,24 +154,17 @@ static const char *identity_of(struct report *r, const struct status_problem *p)
  */
 static void relay_the_rest(struct report *r, bool of_cluster)
 {
-    json_t *known = json_object();
-
-    STATUS_FOREACH(p, r->problems)
-        json_object_set_new_nocheck(known, identity_of(r, p), json_true());
     for (unsigned pass = 0; pass < 2; pass++) { /* A server knows more about itself than its leader does. */
         for (const struct meta_status *d = r->s.servers; d < r->s.servers + r->s.n; d++) {
             STATUS_FOREACH(p, d->problems) {
                 const bool own = p->subject.kind == SUBJECT_META && p->subject.id == d->id;
                 const bool wanted = pass == 0 ? own : d == r->leader && (of_cluster || p->subject.kind == SUBJECT_META);
 
-                if (!wanted || !p->has.code || is_concluded(p->code) || json_object_get(known, identity_of(r, p)))
-                    continue;
-                json_object_set_new_nocheck(known, identity_of(r, p), json_true());
-                report_relay(r, &(struct status_problem_list){(struct status_problem *)p, 1});
+                if (wanted && p->has.code && !is_concluded(p->code) && !is_listed(r, p))
+                    report_relay(r, &(struct status_problem_list){(struct status_problem *)p, 1});
             }
         }
     }
-    json_decref(known);
 }
 
 static void check_clients(struct report *r)

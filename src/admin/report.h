@@ -59,6 +59,7 @@ const char *report_host(const char *endpoint, char out[HOST_MAX_BYTES]);
 /* Sets the `cause` of each problem that follows from another, which itself has none. */
 void report_find_causes(struct report *r);
 bool report_is_cause_of(const struct status_problem *cause, const struct status_problem *p);
+bool report_same_subject(const struct status_subject *a, const struct status_subject *b);
 
 /* ---- report_headline.c ---- */
 

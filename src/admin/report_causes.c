@@ -47,14 +47,15 @@ static const struct rule {
     {PROBLEM_LOG_STALE, false, {NODE_FAILURES, PROBLEM_NODE_FULL, PROBLEM_BACKUP_STALE}},
 };
 
-static bool same_subject(const struct status_subject *a, const struct status_subject *b)
+bool report_same_subject(const struct status_subject *a, const struct status_subject *b)
 {
     return a->kind == b->kind && a->id == b->id && strcmp(a->name ? a->name : "", b->name ? b->name : "") == 0;
 }
 
 bool report_is_cause_of(const struct status_problem *cause, const struct status_problem *p)
 {
-    return p->cause.present && !cause->cause.present && p->cause.code == cause->code && same_subject(&p->cause.subject, &cause->subject);
+    return p->cause.present && !cause->cause.present && p->cause.code == cause->code &&
+           report_same_subject(&p->cause.subject, &cause->subject);
 }
 
 struct search {
@@ -68,7 +69,7 @@ static const struct status_problem *find(const struct search *s, const struct st
 {
     for (size_t i = 0; i < CAUSES_MAX && codes[i]; i++) {
         for (const struct status_problem *c = s->first; c < s->end && c->severity >= p->severity; c++) {
-            if (c != p && c->code == codes[i] && (!about || same_subject(&c->subject, about)))
+            if (c != p && c->code == codes[i] && (!about || report_same_subject(&c->subject, about)))
                 return c;
         }
     }

@@ -147,8 +147,8 @@ static void check_follower(struct report *r, const struct status_member *m)
     } else if (behind > MEMBER_BEHIND) {
         problem_add(r, PROBLEM_SERVER_LAGGING, m->id, "metadata server %u is %" PRIu64 " log entries behind the leader", m->id, behind);
     } else if (m->behind_ms > MEMBER_STUCK_MS && !m->learner && !m->full && tolerance_server_heard(r->leader, m)) {
-        p = problem_add(r, PROBLEM_SERVER_LAGGING, m->id, "metadata server %u responds, but a log entry has been waiting for it for %" PRIu64
-                        " s", m->id, m->behind_ms / 1000);
+        p = problem_add(r, PROBLEM_SERVER_LAGGING, m->id, "metadata server %u responds, but a log entry has been waiting for it for "
+                        "%" PRIu64 " s", m->id, m->behind_ms / 1000);
         p->cure = report_text(r, "check its log and disk, and the MTU and firewall between %s and %s",
                               leader ? leader->endpoint : "the leader", m->endpoint);
     }

@@ -218,7 +218,8 @@ json_t *report_same_address(struct report *r)
                         "them can be reached", report_ids(r, &ids, " and "), n->endpoint);
         STATUS_FOREACH(id, ids) {
             if (status_find_node(r->leader, *id)->state == NODE_DOWN)
-                p->cure = report_text(r, "%s; if node %" PRIu64 " is permanently lost, run `tercet node remove %" PRIu64 "`", p->cure, *id, *id);
+                p->cure = report_text(r, "%s; if node %" PRIu64 " is permanently lost, run `tercet node remove %" PRIu64 "`", p->cure,
+                                      *id, *id);
         }
         item = status_write(status_problem_schema(), p, STATUS_ALWAYS);
         json_object_update_new(item, json_pack("{s:s, s:o}", "endpoint", n->endpoint, "nodes", nodes));

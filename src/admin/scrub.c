@@ -70,7 +70,8 @@ bool scrub_servers_busy(const struct scrub_servers *s)
     for (unsigned i = 0; i < s->n; i++)
         any = any || s->reports[i].running || s->reports[i].damaged > s->reports[i].unrepaired;
     for (unsigned i = s->n_stores; i < s->n; i++) /* After a restart, a server is `cleaning` until it has counted its quarantined files. */
-        any = any || s->reports[i].cleaning || (scrub_server_has_gone(s, i) && env_now(s->d->f->env) < s->history[i].answered_at + RESTART_NS);
+        any = any || s->reports[i].cleaning ||
+              (scrub_server_has_gone(s, i) && env_now(s->d->f->env) < s->history[i].answered_at + RESTART_NS);
     return any;
 }
 

@@ -68,7 +68,8 @@ static void print_report(const struct damage_report *r, bool acknowledged)
                "Otherwise restore the file from a snapshot that is not listed, a mirror or a backup, or delete it.\n"
                "A snapshot or the trash keeps its damaged copy until that is deleted too.\n"
                "%s\n", acknowledged ? "These losses have been acknowledged."
-                                    : "If the loss is final, `tercet damaged acknowledge --yes` stops `tercet status` from reporting an error.");
+                                    : "If the loss is final, `tercet damaged acknowledge --yes` stops `tercet status` from "
+                                      "reporting an error.");
     if (!r->files.n && r->corrupt_chunks && r->complete)
         printf("%" PRIu64 " chunk%s a corrupt replica, but no file depends on it.\n"
                "If `tercet status` keeps reporting corrupt chunks, run `tercet damaged accept --all`.\n",
@@ -146,7 +147,8 @@ static int acknowledge(struct context *c, struct damaged *d)
     if (r == -TC_E_LIMIT)
         return cli_fail(c->cli, FAIL_REFUSED, "at most %u files can be acknowledged; restore or delete some first", LOSS_RANGES_MAX);
     if (r == -TC_E_VERSION || r == -TC_E_BAD_MESSAGE)
-        return cli_fail(c->cli, FAIL_TOO_OLD, "this needs feature level %u; upgrade the servers, and run `tercet meta upgrade`", LEVEL_POSIX);
+        return cli_fail(c->cli, FAIL_TOO_OLD, "this needs feature level %u; upgrade the servers, and run `tercet meta upgrade`",
+                        LEVEL_POSIX);
     if (r < 0)
         return context_failed(c, "cannot acknowledge the loss", r);
     r = await_acknowledgement(c);

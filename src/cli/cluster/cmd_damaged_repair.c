@@ -75,7 +75,8 @@ static int conclude(struct context *c, const struct damaged *before, const struc
     if (left && refusal)
         return cli_fail(c->cli, refusal == -TC_E_BAD_MESSAGE ? FAIL_TOO_OLD : FAIL_INCOMPLETE, "%s of %s is still unreadable, because a "
                         "storage node %s; see `tercet status`, and run this command again", format_bytes(left, rest), cli_quote(path),
-                        refusal == -TC_E_BAD_MESSAGE ? "runs an older version" : cli_keep(tc_asprintf("failed (%s)", tc_strerror(refusal))));
+                        refusal == -TC_E_BAD_MESSAGE ? "runs an older version"
+                                                     : cli_keep(tc_asprintf("failed (%s)", tc_strerror(refusal))));
     if (left)
         return cli_fail(c->cli, FAIL_INCOMPLETE, "%s of %s is still unreadable, and %s was repaired. The copy differs from what was "
                         "stored, the checksums are lost too, or a storage class cannot write now; see `tercet damaged`",

@@ -13,7 +13,7 @@
 #include "admin/node_admin.h"
 #include "cli/setup/setup.h"
 #include "common/config/config_value.h"
-#include "storage/server/identity.h"
+#include "storage/server/disk_info.h"
 
 #define UNCHANGED "; nothing was changed"
 #define AWAIT_NS (60 * NS_PER_S)

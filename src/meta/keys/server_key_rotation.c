@@ -248,8 +248,8 @@ void keys_status(struct meta_server *s, struct meta_status *d)
                                                 "was retired");
 
         p->severity = SEVERITY_WARNING;
-        p->cure = status_format(&d->pool, "renew each key, as with `tercet key renew %s | ssh HOST tercet key install --replace`, where HOST "
-                                "is its client, or revoke the key if it is unused", renew[1]);
+        p->cure = status_format(&d->pool, "renew each key, as with `tercet key renew %s | ssh HOST tercet key install --replace`, where "
+                                "HOST is its client, or revoke the key if it is unused", renew[1]);
     }
     if (keys.n)
         name_clients(d, PROBLEM_KEY_RETIRED, &keys, "client keys no longer work, because their secret was retired")

@@ -40,8 +40,8 @@ static void check_node(struct meta_status *d, uint32_t node, const struct meta_s
         problem_add(d, PROBLEM_SCRUB_OVERDUE, node, "corruption on storage node %" PRIu32 " may go unnoticed: it has not completed a scrub "
                     "since %s", node, format_time(h->scrubbed, when));
     if (h->newly_repaired)
-        problem_add(d, PROBLEM_NODE_REPAIRED, node, "storage node %" PRIu32 " has repaired %" PRIu64 " corrupt block%s, which may be a sign "
-                    "of a failing disk", node, h->newly_repaired, plural(h->newly_repaired))
+        problem_add(d, PROBLEM_NODE_REPAIRED, node, "storage node %" PRIu32 " has repaired %" PRIu64 " corrupt block%s, which may be a "
+                    "sign of a failing disk", node, h->newly_repaired, plural(h->newly_repaired))
             ->severity = h->newly_repaired > REPAIRS_TOLERATED ? SEVERITY_WARNING : SEVERITY_INFO;
     if (h->key_trouble)
         problem_add(d, PROBLEM_NODE_KEY_FILE, node, "storage node %" PRIu32 " could not restart with its key file: %s", node,

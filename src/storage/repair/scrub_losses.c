@@ -7,7 +7,7 @@
 #include "storage/stripes/stripes.h"
 
 #define FETCH_NS (5 * NS_PER_S)
-#define RECHECK_NS (600 * NS_PER_S) /* One span may have become unreadable just as another was deleted, which leaves their number unchanged. */
+#define RECHECK_NS (600 * NS_PER_S) /* A span may have become unreadable just as another was deleted, so that their number is equal. */
 
 static int fetch(struct fiber *f, struct scrub *c)
 {
@@ -17,7 +17,8 @@ static int fetch(struct fiber *f, struct scrub *c)
     if (r < 0 || !loss_list_is_valid(&got))
         return -TC_E_AGAIN;
     free(c->losses.list.ranges.items);
-    c->losses.list = (struct loss_list){.ranges = {tc_calloc(got.ranges.n + 1, sizeof(struct loss_range)), got.ranges.n}, .stamp = got.stamp};
+    c->losses.list = (struct loss_list){.ranges = {tc_calloc(got.ranges.n + 1, sizeof(struct loss_range)), got.ranges.n},
+                                        .stamp = got.stamp};
     for (uint32_t i = 0; i < got.ranges.n; i++)
         c->losses.list.ranges.items[i] = got.ranges.items[i];
     return 0;
