@@ -12,6 +12,7 @@
 #include "common/wire/class_preview.h"
 #include "common/wire/clients.h"
 #include "common/wire/clock.h"
+#include "common/wire/losses.h"
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/accept.h"
 #include "common/wire/history_list.h"
