@@ -310,6 +310,21 @@ START_TEST(stranded_space)
 }
 END_TEST
 
+/* The rebuild would take any space that was added to the other two servers alone. */
+START_TEST(a_dead_server_needs_a_disk_too)
+{
+    struct space_node nodes[3];
+    struct space s = space_of(nodes, (uint64_t[]){700, 700, 700}, 3);
+    uint64_t needs[3];
+
+    s.stores[0].role = PLACEMENT_OUT;
+    s.stores[0].lost = true;
+    space_measure(&s);
+    ck_assert(space_needs(&s, 1000 * GIB, needs));
+    ck_assert(needs[0] == 1000 * GIB && needs[1] == 300 * GIB && needs[2] == 300 * GIB);
+}
+END_TEST
+
 START_TEST(fragments_are_not_replicas)
 {
     struct space_node nodes[3];
@@ -375,6 +390,7 @@ int main(void)
     tcase_add_test(tc, added_disk_keeps_capacity);
     tcase_add_test(tc, replication_factor_changes);
     tcase_add_test(tc, stranded_space);
+    tcase_add_test(tc, a_dead_server_needs_a_disk_too);
     tcase_add_test(tc, fragments_are_not_replicas);
     tcase_add_test(tc, shared_disk_counts_once);
     tcase_add_test(tc, lost_nodes_add_no_capacity);

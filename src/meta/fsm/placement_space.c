@@ -273,8 +273,30 @@ struct layout_space space_of_layout(const struct space *s, const struct placemen
     return (struct layout_space){space_bytes(usable), space_bytes(fmin(available, usable)), size > usable / 100 ? space_bytes(size) : 0};
 }
 
+static bool is_missed(const struct space *s, uint32_t i)
+{
+    return s->stores[i].lost && !s->stores[i].foreign;
+}
+
+/* Counts the zones that have no size, because all their nodes have failed. */
+static uint32_t lost_zones(const struct space *s, const struct placement_seat *seats, const double *sizes)
+{
+    bool *counted = tc_calloc(s->n_stores + 1, sizeof(*counted));
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < s->n_stores; i++) {
+        if (is_missed(s, i) && sizes[seats[i].zone] == 0 && !counted[seats[i].zone]) {
+            counted[seats[i].zone] = true;
+            n++;
+        }
+    }
+    free(counted);
+    return n;
+}
+
 /* With a zone for each replica, a zone can use @usable bytes at most. Filling up the smallest zones takes the fewest disks. */
-static void needs_of_zones(const struct space *s, const struct placement_seat *seats, double *sizes, double usable, uint64_t *ret_bytes)
+static void needs_of_zones(const struct space *s, const struct placement_seat *seats, bool revive, double *sizes, double usable,
+                           uint64_t *ret_bytes)
 {
     double lacking = s->n * usable;
 
@@ -285,7 +307,7 @@ static void needs_of_zones(const struct space *s, const struct placement_seat *s
         uint32_t node = 0;
 
         for (uint32_t i = 0; i < s->n_stores; i++) {
-            if (seats[i].share > 0 && sizes[seats[i].zone] < *smallest) {
+            if ((seats[i].share > 0 || (revive && is_missed(s, i))) && sizes[seats[i].zone] < *smallest) {
                 smallest = &sizes[seats[i].zone];
                 node = i;
             }
@@ -303,7 +325,7 @@ bool space_needs(const struct space *s, uint64_t usable, uint64_t *ret_bytes)
     struct placement_seat *seats = placement_seats(s->stores, s->n_stores, s->n);
     double *sizes = tc_calloc(s->n_stores + 1, sizeof(*sizes)); /* of zones */
     uint32_t zones = 0;
-    bool racks = false;
+    bool racks = false, revive;
 
     for (uint32_t i = 0; i < s->n_stores; i++) {
         ret_bytes[i] = 0;
@@ -313,8 +335,11 @@ bool space_needs(const struct space *s, uint64_t usable, uint64_t *ret_bytes)
         racks = racks || seats[i].machine != seats[i].zone;
         sizes[seats[i].zone] += (double)(placement_weight(s->stores[i].capacity) << 20);
     }
+    /* Without a zone for each replica, the rebuild would take whatever is added to the others, so the lost ones need disks too. */
+    revive = zones < s->n;
+    zones += revive ? lost_zones(s, seats, sizes) : 0;
     if (zones >= s->n)
-        needs_of_zones(s, seats, sizes, (double)usable, ret_bytes);
+        needs_of_zones(s, seats, revive, sizes, (double)usable, ret_bytes);
     for (uint32_t i = 0; i < s->n_stores && zones < s->n; i++) { /* Otherwise each disk needs a companion to carry its present share. */
         double size = (double)s->stores[i].capacity, lacking = (double)usable * seats[i].share - size;
 
