@@ -11,6 +11,7 @@
 
 #include "admin/quarantine.h"
 #include "admin/report.h"
+#include "common/wire/classes.h"
 
 #define DISKS_NAMED 8
 
@@ -25,12 +26,22 @@ static const char *disk_beside(struct report *r, const struct status_node *n, ui
     return report_text(r, "%s to %s", size, machine);
 }
 
+/* Disks of another kind would take no replicas. */
+static const char *disks_for_replicas(const struct report *r, bool several)
+{
+    if (strcmp(r->leader->default_disks, disk_kind_name(DISK_SSD)) == 0)
+        return several ? "SSDs" : "an SSD";
+    if (strcmp(r->leader->default_disks, disk_kind_name(DISK_HDD)) == 0)
+        return several ? "hard disks" : "a hard disk";
+    return several ? "disks" : "a disk";
+}
+
 /* For example, "add disks of at least 2.0 TiB to m1 and 1.0 TiB to m2 with `tercet join`". */
 static const char *growth_action(struct report *r, const struct status_growth *growth)
 {
     const struct status_disk *disks = growth->disks.items;
     size_t n = growth->disks.n;
-    const char *text = n == 1 ? "add a disk of at least " : "add disks of at least ";
+    const char *text = report_text(r, "add %s of at least ", disks_for_replicas(r, n != 1));
 
     for (size_t i = 0; i < MIN(n, (size_t)DISKS_NAMED); i++)
         text = report_text(r, "%s%s%s", text, i == 0 ? "" : i + 1 == n ? " and " : ", ",
