@@ -40,6 +40,8 @@ struct life_story {
     struct store twin;          /* a daemon that has the ID of another */
     unsigned remedy;            /* for lost data, which the operator tries next: a backup, deleting the file, or acknowledging it */
     unsigned actions;
+    bool space_once;     /* The space that status asks for must suffice, so it may not ask twice in a row. */
+    unsigned made_space; /* the number of the action that has last made such space; 0 if the user has written since */
     size_t listed, acted_on; /* how many problems there were at the last action, and which of them it was for */
     uint64_t seen[(PROBLEM_OTHER + 64) / 64]; /* a bit for each code that status has shown */
 };

@@ -9,6 +9,7 @@
 
 #include "admin/node_admin.h"
 #include "admin/status_documents.h"
+#include "common/wire/classes.h"
 #include "sim/life.h"
 
 #define LOOK_MS 5000
@@ -48,8 +49,16 @@ static uint64_t read_size(const char **text)
     return (uint64_t)(value * (unit[1] == 'G' ? 0x1p30 : unit[1] == 'M' ? 0x1p20 : unit[1] == 'K' ? 0x1p10 : 1));
 }
 
+static void add_disk_of_kind(struct life_story *l, unsigned server, uint64_t bytes, uint32_t kind)
+{
+    struct store *s = life_install_disk(l, server, bytes);
+
+    s->disk_kind = kind;
+    life_start_node(l, s);
+}
+
 /* @list is, for example, "90.0 MiB to m1, 80.0 MiB to m2 and 70.0 MiB to m3". */
-static void add_disks(struct life_story *l, const char *list)
+static void add_disks(struct life_story *l, const char *list, uint32_t kind)
 {
     bool new_servers = strstr(list, "new server") && sim_below(&l->rng, 2);
 
@@ -58,7 +67,7 @@ static void add_disks(struct life_story *l, const char *list)
         char *end;
         unsigned server = (unsigned)strtoul(list + strlen(" to m"), &end, 10);
 
-        life_add_disk(l, new_servers ? 0 : server, bytes);
+        add_disk_of_kind(l, new_servers ? 0 : server, bytes, kind);
         list = end + strspn(end, ", and");
     }
 }
@@ -70,15 +79,17 @@ static void add_class_disk(struct life_story *l, bool fewest)
     uint64_t has[STORES_MAX + 1] = {0};
     struct meta_status leader;
     unsigned least = 1;
+    bool hdd;
 
     meta_status_parse(json_deep_copy(json_object_get(status, "cluster")), &leader);
+    hdd = leader.classes.n > 1 && *leader.classes.items[1].disks;
     STATUS_FOREACH(n, leader.nodes) {
-        if (n->state == NODE_UP && n->admin == ADMIN_IN)
+        if (n->state == NODE_UP && n->admin == ADMIN_IN && (!hdd || l->c->stores[n->node - 1].disk_kind == DISK_HDD))
             has[l->disks[n->node - 1].server] += fewest ? 1 : n->free;
     }
     for (unsigned server = 2; server <= l->servers; server++)
         least = has[server] < has[least] ? server : least;
-    life_add_disk(l, least, life_random_disk(l));
+    add_disk_of_kind(l, least, life_random_disk(l), hdd ? DISK_HDD : DISK_ANY);
     status_fini(&leader);
     json_decref(status);
 }
@@ -227,17 +238,31 @@ static bool run_command(const struct advice *a)
            (says(a, "`tercet recover` shows") && life_recover(l)) || (says(a, "`tercet class resume`") && life_resume_classes(l));
 }
 
+/* Such a program takes all the space that becomes free on its disk. */
+static bool others_write(const struct life_story *l)
+{
+    for (unsigned i = 0; i < l->c->opt.n_store; i++) {
+        if (l->disks[i].other_data && !l->disks[i].dead)
+            return true;
+    }
+    return false;
+}
+
 static bool make_space(const struct advice *a)
 {
     struct life_story *l = a->l;
     const char *disks = after(a->text, " of at least "), *files = after(a->text, "delete at least ");
+    const uint32_t kind = a->node ? a->node->disk_kind : DISK_ANY;
 
+    if (files && l->space_once && l->made_space && l->made_space == l->actions && !others_write(l))
+        cluster_fail(l->c, "status has asked for too little space, and now says: %s", a->text);
+    l->made_space = files ? l->actions + 1 : l->made_space;
     if (files && a->first) {
         life_delete(l, read_size(&files));
         if (strstr(files, "empty the trash"))
             life_empty_trash(l);
     } else if (disks) {
-        add_disks(l, disks);
+        add_disks(l, disks, says(a, "SSD") ? DISK_SSD : kind);
         life_wait(l, 3000);
         if (says(a, "run `tercet node drain "))
             (void)life_node_command(l, number_after(a->text, "run `tercet node drain "), NODE_DRAIN);
@@ -248,9 +273,9 @@ static bool make_space(const struct advice *a)
     } else if (says(a, "add a disk with `tercet join ")) {
         const uint64_t bytes = life_random_disk(l);
 
-        life_add_disk(l, (unsigned)sim_below(&l->rng, l->servers + 1), bytes);
+        add_disk_of_kind(l, (unsigned)sim_below(&l->rng, l->servers + 1), bytes, kind);
     } else if (says(a, "on a server that has no storage node") || says(a, "add a storage node") || says(a, "add servers with")) {
-        life_add_disk(l, 0, life_random_disk(l));
+        add_disk_of_kind(l, 0, life_random_disk(l), says(a, "SSD") ? DISK_SSD : kind);
     } else {
         return false;
     }

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The part of sim-life in which a cluster with unequal disks runs out of bytes or inodes, and then suffers failures while it is full. The
- * operator must make it HEALTHY and writable again, with every synced file on three disks. With an odd seed, the files have a storage class.
+ * operator must make it HEALTHY and writable again, with every synced file on three disks. With an odd seed, the files have a storage class,
+ * and with every other of those it has hard disks of its own. One failure is the loss of all disks of a machine.
  */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "sim/classes.h"
 #include "sim/life.h"
 #include "sim/nemesis.h"
 
@@ -40,6 +42,18 @@ static void restart_everything(struct life_story *l)
 
 enum mishap { RESTART, ADD, DRAIN, LOSE, OTHER_DATA, MISHAPS };
 
+/* A second failure could exceed what the files survive, so an episode loses either one disk or one machine. */
+static void lose(struct life_story *l, const struct store *chosen, bool machine)
+{
+    for (struct store *s = l->c->stores; s < l->c->stores + l->c->opt.n_store; s++) {
+        if (s == chosen || (machine && !s->down && l->disks[s->id - 1].server == l->disks[chosen->id - 1].server)) {
+            cluster_log(l->c, "story: the disk of node %u dies", s->id);
+            life_stop_node(s);
+            life_lose_disk(l, s);
+        }
+    }
+}
+
 static void suffer(struct life_story *l, enum mishap what)
 {
     static const char *const names[] = {"restart", "add", "drain", "lose", "other data"};
@@ -55,8 +69,7 @@ static void suffer(struct life_story *l, enum mishap what)
     } else if (what == DRAIN) {
         cluster_say(l->c, s->id, STORE_DRAIN);
     } else if (what == LOSE) {
-        life_stop_node(s);
-        life_lose_disk(l, s);
+        lose(l, s, sim_below(&l->rng, 2));
     } else {
         l->disks[s->id - 1].other_data = true;
         sim_disk_others(sim_node_disk(s->node), true);
@@ -83,6 +96,7 @@ static void fill(struct life_story *l, size_t chunk_bytes, bool to_the_end)
 {
     bool warned = false;
 
+    l->made_space = 0;
     while ((to_the_end || !warned) && life_write_file(l, chunk_bytes, -TC_E_NOSPC) == 0) {
         json_t *status = warned ? NULL : life_status(l);
 
@@ -127,24 +141,48 @@ static void episode(struct life_story *l, size_t chunk_bytes)
     (void)life_read_files(l, NULL);
 }
 
+/* Gives each of the first three servers a hard disk for a class, and keeps the replicas on the other disks. */
+static void add_separate_class(struct life_story *l)
+{
+    struct class_req add = class_command(CLASS_ADD, "archive", (struct layout_shape){.k = 2, .m = 1, .disks = DISK_HDD});
+    const struct class_req restriction = class_command(CLASS_EDIT, CLASS_DEFAULT_NAME, (struct layout_shape){.disks = DISK_SSD});
+
+    add.uncompressed = true;
+    if (cluster_class(l->c, &restriction) < 0)
+        cluster_fail(l->c, "the class default cannot be restricted");
+    for (unsigned server = 1; server <= 3; server++) {
+        struct store *s = life_install_disk(l, server, life_random_disk(l));
+
+        s->disk_kind = DISK_HDD;
+        life_start_node(l, s);
+    }
+    life_wait(l, 5000);
+    if (cluster_class(l->c, &add) < 0 || cluster_class(l->c, &(struct class_req){.op = CLASS_SET, .name = add.name, .ino = INO_ROOT}) < 0)
+        cluster_fail(l->c, "the class is refused");
+}
+
 bool life_space(uint64_t seed, bool verbose)
 {
     struct cluster_options opt = {.seed = seed, .n_meta = 3, .n_client = 1, .n = 3, .w = 2, .r = 2, .pg_count = 128, .ttl_ms = 60000,
                                   .faults = FAULT_FULL, .trash = 86400, .behind = true, .verbose = verbose};
-    struct life_story l = {.c = cluster_new(&opt)};
-    bool inodes = seed % 3 == 0;
+    struct life_story l = {.c = cluster_new(&opt), .space_once = true};
+    const bool inodes = seed % 3 == 0, separate = seed % 4 == 3;
 
     l.rng = sim_stream(seed, 0, 0);
     for (uint64_t n = 3 + sim_below(&l.rng, 3); l.c->opt.n_store < n;) {
         unsigned server = l.servers < 3 ? 0 : (unsigned)sim_below(&l.rng, l.servers + 1);
         struct store *s = life_install_disk(&l, server, life_random_disk(&l));
 
+        if (separate)
+            s->disk_kind = DISK_SSD;
         if (inodes)
             sim_disk_set_inodes(sim_node_disk(s->node), 400 + sim_below(&l.rng, 400));
     }
     if (life_start(&l))
         life_follow_advice(&l);
-    if (seed % 2 && !l.c->failed)
+    if (separate && !l.c->failed)
+        add_separate_class(&l);
+    else if (seed % 2 && !l.c->failed)
         life_add_class(&l);
     for (unsigned i = 0; i < EPISODES && !l.c->failed; i++)
         episode(&l, inodes && i == 0 ? BLOCK_SIZE : DENSE_BYTES);
