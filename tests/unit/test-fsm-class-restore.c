@@ -368,6 +368,21 @@ static bool is_refused(const char *silent, enum placement placement)
     return restore_plan(&(struct older_state){.placement = placement, .replicas = 3}, &answer).refusal == RESTORE_TOO_FEW_NODES;
 }
 
+/* A server that has never written a checkpoint knows of no replicas, and takes the nodes' placement. */
+START_TEST(silent_nodes_cause_a_warning)
+{
+    start(8, 3);
+    newest = map_of(&live);
+    for (uint32_t replicas = 0; replicas <= 3; replicas++) {
+        const struct older_state o = {.placement = PLACEMENT_AUTO, .replicas = replicas};
+        const struct restore_plan plan = restore_plan(&o, &(struct nodes_answer){newest, true, is_not_in, "23"});
+
+        ck_assert(plan.refusal == RESTORE_ALLOWED && plan.node >= 2);
+        ck_assert_uint_eq(restore_plan(&o, &(struct nodes_answer){newest, true, is_not_in, "3"}).node, 0);
+    }
+}
+END_TEST
+
 START_TEST(silent_holders)
 {
     static const struct {
@@ -454,6 +469,7 @@ int main(void)
     tcase_add_test(tc, resume_names_its_pause);
     tcase_add_test(tc, largest_tables);
     tcase_add_loop_test(tc, most_placement_groups, 0, WAYS);
+    tcase_add_test(tc, silent_nodes_cause_a_warning);
     tcase_add_loop_test(tc, silent_holders, 0, 5);
     tcase_add_loop_test(tc, abandoned_nodes_leave_vacancies, 0, WAYS);
     suite_add_tcase(s, tc);

@@ -134,9 +134,10 @@ static int explain(const struct cli *cli, const struct restore_plan *plan)
         break;
     }
     if (plan->node)
-        fprintf(stderr, "Warning: too few storage nodes respond, so the data placement recorded in this metadata is used. That is wrong\n"
+        fprintf(stderr, "Warning: too few storage nodes respond, so the data placement recorded %s is used. That is wrong\n"
                 "if nodes were added or replaced while those that respond were down, or if the metadata was restored in that time.\n"
-                "In that case, start node %u first.\n", plan->node);
+                "In that case, start node %u first.\n",
+                plan->placement == PLACEMENT_OWN ? "in this metadata" : "on those nodes", plan->node);
     return 0;
 }
 

@@ -150,7 +150,7 @@ static struct restore_plan choose_placement(const struct older_state *o, const s
     if (missing && m->epoch >= o->map_epoch + MAP_LEAP / 2)
         return (struct restore_plan){.refusal = RESTORE_EARLIER_RESTORE, .node = missing};
     if (o->replicas < m->n) /* The replication factor may have been raised since, and only the map keeps every group on every node. */
-        return (struct restore_plan){.placement = PLACEMENT_NODES};
+        return (struct restore_plan){.placement = PLACEMENT_NODES, .node = silent};
     return (struct restore_plan){.placement = silent ? PLACEMENT_OWN : PLACEMENT_NODES, .node = silent};
 }
 
