@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "admin/class_needs.h"
 #include "admin/quarantine.h"
 #include "admin/status_documents.h"
 
@@ -93,6 +94,22 @@ static void check_behind(struct report *r, const struct status_node *n)
         p->cure = cannot_catch_up(r, p->cure);
 }
 
+static bool is_node(const struct status_node *n, const void *node)
+{
+    return n == node;
+}
+
+/* A confirmation helps only if even the nodes that are down or full could not make up for @n. */
+static const char *waiting_drain_action(struct report *r, const struct status_node *n)
+{
+    const struct weakening w = class_weakening(r->leader, &(struct departure){.leaves = is_node, .arg = n});
+    const char *accept = w.text ? report_text(r, ". Without the node, %s; to accept that, run `tercet node drain %u --survive=%u`", w.text,
+                                              n->node, w.survived) : "";
+
+    free(w.text);
+    return report_text(r, CURE_WITHHELD "%s. Otherwise run `tercet node drain %u --cancel`", accept, n->node);
+}
+
 /* Reports a node that is in maintenance, being drained or drained. */
 static void check_admin(struct report *r, const struct status_node *n)
 {
@@ -104,10 +121,6 @@ static void check_admin(struct report *r, const struct status_node *n)
         p = problem_add(r, PROBLEM_NODE_MAINTENANCE, n->node, "storage node %u is in maintenance: no new data is placed on it, and its "
                         "replicas are not rebuilt elsewhere while it is down", n->node);
         p->cure = report_text(r, "when the work is done, run `tercet node maintenance %u off`", n->node);
-    } else if (n->admin == ADMIN_DRAIN && !n->holder_groups && n->fragment_bytes && n->state == NODE_UP && r->leader->deletions_paused) {
-        p = problem_add(r, PROBLEM_NODE_DRAINING, n->node, "the drain of storage node %u cannot finish, because the node keeps its "
-                        "fragments while deletions are paused", n->node);
-        p->cure = CURE_CLASS_RESUME;
     } else if (n->admin == ADMIN_DRAIN && !left) {
         p = problem_add(r, PROBLEM_NODE_DRAINED, n->node, "storage node %u is drained", n->node);
         p->cure = report_text(r, "remove it with `tercet node remove %u`, or return it to service with `tercet node add %u`", n->node,
@@ -115,7 +128,7 @@ static void check_admin(struct report *r, const struct status_node *n)
     } else if (n->admin == ADMIN_DRAIN && r->leader->placement.crowded && r->leader->placement.idle && !stuck) {
         p = problem_add(r, PROBLEM_NODE_DRAINING, n->node, "the drain of storage node %u waits, because some placement groups would "
                         "survive fewer failures without its replicas", n->node);
-        p->cure = report_text(r, CURE_WITHHELD ". Otherwise run `tercet node drain %u --cancel`", n->node);
+        p->cure = waiting_drain_action(r, n);
         p->severity = SEVERITY_WARNING;
     } else if (n->admin == ADMIN_DRAIN) {
         p = problem_add(r, PROBLEM_NODE_DRAINING, n->node, "storage node %u is being drained: %" PRIu64 " %sgroup%s left%s", n->node, left,
@@ -284,7 +297,7 @@ static void check_withheld(struct report *r)
 
     STATUS_FOREACH(n, r->leader->nodes) {
         if (n->admin == ADMIN_DRAIN && n->pgs) {
-            p->cure = report_text(r, "%s. Otherwise run `tercet node drain %u --cancel`", p->cure, n->node);
+            p->cure = waiting_drain_action(r, n);
             return;
         }
     }
