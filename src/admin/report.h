@@ -102,6 +102,7 @@ void report_print_clocks(const struct report *r);
 
 /* ---- report_classes.c ---- */
 
+#define CURE_SPREAD "add disks or free up space on the servers that have the fewest fragments"
 #define CURE_CLASS_DISKS \
     "add disks of the kind that the class uses to its fullest servers with `tercet join`, or delete files and then " CURE_EMPTY_TRASH
 

@@ -113,6 +113,28 @@ static const struct status_problem *first_with_advice(const struct search *s, co
     return NULL;
 }
 
+/* The rest of that advice has had its host filled in. */
+static bool asks_for_class_disks(const struct status_problem *p)
+{
+    return strncmp(p->cure, CURE_CLASS_DISKS, strcspn(CURE_CLASS_DISKS, "`")) == 0;
+}
+
+/* The full disks of a class are shown as its fill level, or else as its stalled migration. */
+static const struct status_problem *full_class(const struct search *s, const struct status_problem *p)
+{
+    const struct status_problem *stalled = NULL;
+
+    for (const struct status_problem *c = s->first; c < s->end && c->severity >= p->severity; c++) {
+        if (!asks_for_class_disks(c))
+            continue;
+        if (c->code == PROBLEM_CLUSTER_FULL)
+            return c;
+        if (c->code == PROBLEM_MIGRATION_STALLED && p->code != c->code && !stalled)
+            stalled = c;
+    }
+    return stalled;
+}
+
 /* The nodes at both ends report a broken link. */
 static const struct status_problem *first_with_link(const struct search *s, const struct status_problem *p)
 {
@@ -187,6 +209,10 @@ static const struct status_problem *direct_cause(const struct search *s, const s
         return find(s, p, CODES(PROBLEM_MOVES_WITHHELD), NULL);
     if (strncmp(p->cure, CURE_AS_FOR_CLUSTER, strlen(CURE_AS_FOR_CLUSTER)) == 0)
         return find(s, p, CODES(PROBLEM_CLUSTER_FULL), NULL);
+    if (asks_for_class_disks(p))
+        return full_class(s, p);
+    if (strcmp(p->cure, CURE_SPREAD) == 0)
+        return find(s, p, CODES(PROBLEM_CLASS_CROWDED), NULL);
     if (strcmp(p->cure, CURE_CLIENT_NETWORK) == 0)
         return first_with_advice(s, p);
     if (strcmp(p->cure, CURE_CLIENTS_RETRY) == 0)

@@ -8,7 +8,6 @@
 
 #define SUGGEST_FROM_PERCENT 50
 #define WARN_FROM_PERCENT 85 /* as for the cluster */
-#define CURE_SPREAD "add disks or free up space on the servers that have the fewest fragments"
 
 struct class_stall class_stall_of(const struct status_class *c)
 {
