@@ -503,12 +503,50 @@ START_TEST(df_counts_the_data_of_other_classes)
 }
 END_TEST
 
-START_TEST(a_stall_fails_writes_and_spares_the_trash)
+/* The only file in the trash is in stripes, so it cannot make room on the SSDs. */
+static void stall_with_striped_trash(void)
 {
     start_with_trash(2, 1);
+    edit_class(2, 0);
+    WITHIN(15, c->settled && c->logical > MIB);
     for (uint32_t node = 4; node <= 6; node++)
         sim_disk_others(sim_node_disk(node_at(node)->node), true);
     run_ms(1000);
+}
+
+/* Together, the files are larger than the SSDs, which they never leave. */
+START_TEST(trash_that_a_stall_keeps_on_the_ssds_gives_way)
+{
+    stall_with_striped_trash();
+    for (char name[] = "a"; name[0] < 'g'; name[0]++) {
+        OK(write_file(name, SSD_BYTES / 6));
+        file_delete(name);
+    }
+    WITHIN(60, c->stalled && c->logical > MIB);
+}
+END_TEST
+
+static void delete_replicated(struct actor *a)
+{
+    OK(a_unlink(a, bucket_dir, "replicated", false));
+}
+
+START_TEST(default_trash_gives_way_in_a_stall)
+{
+    stall_with_striped_trash();
+    set_bucket_class("default");
+    write_dir = bucket_dir;
+    OK(write_file("replicated", SSD_BYTES / 12));
+    as_client(delete_replicated, NULL);
+    write_dir = INO_ROOT;
+    FAILS(NOSPC, write_file("f", SSD_BYTES));
+    WITHIN(5, c->logical > MIB && status.trash.names == 1);
+}
+END_TEST
+
+START_TEST(a_stall_fails_writes_and_spares_the_trash)
+{
+    stall_with_striped_trash();
     FAILS(NOSPC, write_file("f", SSD_BYTES));
     WITHIN(5, c->stalled && c->urgent && c->pending > SSD_BYTES / 3 && (c->waits & STATUS_BIT(CLASS_WAIT_HOLDERS_FULL)));
     ck_assert_uint_eq(df().bytes_free / MIB, status.capacity.available / MIB);
@@ -761,6 +799,7 @@ int main(void)
         a_node_that_misses_a_change_of_code_frees_its_space, rebuilt_fragments_count_once_beside_a_wider_class,
         copies_on_any_disks_leave_the_ssds, a_partial_rebuild_counts_once, a_burst_spills_while_a_class_lacks_a_disk,
         df_counts_the_data_of_other_classes, a_node_that_has_delayed_writes_counts_as_behind,
+        trash_that_a_stall_keeps_on_the_ssds_gives_way, default_trash_gives_way_in_a_stall,
     };
 
     return cases_run("class-space", tests, ARRAY_SIZE(tests));

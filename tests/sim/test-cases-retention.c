@@ -10,6 +10,7 @@
 #include "common/env/vfs_tree.h"
 #include "common/status/status.h"
 #include "common/store/space_marks.h"
+#include "common/wire/schedule.h"
 #include "meta/events/events.h"
 #include "meta/fsm/fsm.h"
 #include "meta/server/server_internal.h"
@@ -28,6 +29,7 @@ struct story {
     struct scene s;
     int (*job)(struct actor *a, const char *name);
     unsigned first, count, done;
+    bool commits_wait;
 };
 
 static int write_file(struct actor *a, const char *name)
@@ -91,7 +93,7 @@ static void commit_disks(void *arg)
 {
     struct story *t = arg;
 
-    for (unsigned i = 0; i < t->s.stores; i++)
+    for (unsigned i = 0; i < t->s.stores && !t->commits_wait; i++)
         sim_disk_commit(node_disk(t, i));
     sim_at(t->s.c->s, sim_now(t->s.c->s) + (200 * NS_PER_MS), commit_disks, t);
 }
@@ -415,6 +417,71 @@ START_TEST(a_write_waits_for_the_trash)
 }
 END_TEST
 
+/* ---- scheduled snapshots ---- */
+
+static int set_schedule(struct actor *a, const char *name TC_UNUSED)
+{
+    return a_schedule(a, tc_client_root(a->cl->tc), &(struct schedule){.hourly = 48});
+}
+
+static unsigned snapshots(struct story *t)
+{
+    struct fsm_snapshot s = {0};
+    unsigned n = 0;
+
+    while (fsm_snapshot_next(leader_fsm(t), s.k, &s))
+        n++;
+    return n;
+}
+
+/* Each of @hours snapshots is the last one to contain @files files. One more is empty. */
+static void start_with_snapshots(struct story *t, unsigned hours, unsigned files)
+{
+    t->s.snapshots = true;
+    start(t, hours * files, 0);
+    ck_assert_int_eq(perform(t, set_schedule, 0, 1), 0);
+    for (unsigned hour = 0; hour <= hours; hour++) {
+        set_clocks_ahead(t, (hour + 1) * DAY_NS / 24);
+        for (unsigned ms = 0; snapshots(t) <= hour; ms += 100) {
+            ck_assert_uint_lt(ms, 60000);
+            scene_run(&t->s, 100);
+        }
+        ck_assert_int_eq(perform(t, delete_file, hour * files, hour < hours ? files : 0), 0);
+        ck_assert_int_eq(perform(t, drop_file, hour * files, hour < hours ? files : 0), 0);
+    }
+}
+
+/* No snapshot frees enough by itself, and together they take longer than a write waits without progress. */
+START_TEST(a_write_waits_for_scheduled_snapshots)
+{
+    struct story t = {.s.stores = 3};
+    unsigned written = 0;
+
+    start_with_snapshots(&t, 16, 2);
+    while (perform(&t, write_file, 100 + written, 1) == 0)
+        written++;
+    ck_assert_int_eq(t.s.status, -TC_E_NOSPC);
+    ck_assert_uint_eq(snapshots(&t), 1);
+}
+END_TEST
+
+/* Some filesystems take many seconds to show the space of deleted files as free. */
+START_TEST(snapshots_give_no_more_than_a_write_needs)
+{
+    struct story t = {.s.stores = 3};
+    unsigned written = 0;
+
+    start_with_snapshots(&t, 4, 10);
+    t.commits_wait = true;
+    while (perform(&t, write_file, 100 + written, 1) == 0)
+        written++;
+    ck_assert_uint_ge(snapshots(&t), 3);
+    t.commits_wait = false;
+    scene_run(&t.s, 3000);
+    ck_assert_int_eq(perform(&t, write_file, 99, 1), 0);
+}
+END_TEST
+
 /* ---- protections ---- */
 
 static void check_log(struct story *t)
@@ -501,7 +568,7 @@ int main(void)
     const TTest *const tests[] = {rebuild_pauses_for_the_trash, others_fill_the_disks, others_fill_the_metadata_disks,
                                   new_files_displace_the_trash, writes_displace_the_trash, a_write_waits_for_the_trash,
                                   log_on_a_full_cluster, reserve_is_missed, scrub_is_missed, a_paused_rebuild_of_holders_is_reported,
-                                  holders_cost_no_trash};
+                                  holders_cost_no_trash, a_write_waits_for_scheduled_snapshots, snapshots_give_no_more_than_a_write_needs};
 
     return cases_run("retention", tests, ARRAY_SIZE(tests));
 }

@@ -1547,7 +1547,8 @@ WIRE_DECLARE(gc_item, GC_ITEM)
     S(survival, promised, 36, false) /* of the placement table (PROTOCOL 6.14) */ \
     F(u64, class_notices, 40, false) /* the number of the last notice of a changed class (PROTOCOL 23.18) */ \
     F(u64, unnoticed_ms, 42, false) /* Changes that are younger than this may cause further notices. */ \
-    F(u64, losses, 43, false) /* the stamp of the acknowledged losses (losses.h) */
+    F(u64, losses, 43, false) /* the stamp of the acknowledged losses (losses.h) */ \
+    F(boolean, expiring, 47, false) /* A snapshot has expired early, and its space is still being freed. */
 WIRE_DECLARE(store_beat_res, STORE_BEAT_RES)
 
 #define INO_CHECK_REQ(F, S, L)                                                                 \

@@ -15,6 +15,10 @@ double migration_striped(struct meta_server *s);
 uint64_t migration_leaving(struct meta_server *s, const struct meta_store *h);
 /* Returns a bit for each enum disk_kind whose full holders keep data on a node where users need its space. */
 unsigned migration_blocking_kinds(struct meta_server *s);
+/* Whether users need space on the node, and all of its data that awaits migration is stalled. */
+bool migration_starves(const struct meta_store *h);
+/* Returns the server_time() since which the class has stored no stripes, or UINT64_MAX unless it starves some node. */
+uint64_t migration_stalled_since(struct meta_server *s, uint64_t class_id);
 /* Whether a node that is short of space has data for the class. */
 bool migration_is_urgent(struct meta_server *s, uint64_t class_id);
 /* The bytes of replicas whose stubs a node could still store. */

@@ -163,6 +163,36 @@ unsigned migration_blocking_kinds(struct meta_server *s)
     return kinds;
 }
 
+bool migration_starves(const struct meta_store *h)
+{
+    bool any = false;
+
+    for (const struct class_report *c = report_of(h)->classes; report_of(h)->starved && c->id; c++) {
+        if (c->id != CLASS_DEFAULT && c->pending && !c->stalled)
+            return false;
+        any = any || (c->pending && c->stalled);
+    }
+    return any;
+}
+
+uint64_t migration_stalled_since(struct meta_server *s, uint64_t class_id)
+{
+    const struct layout *l = layout_of_class(fsm_classes(s->fsm), class_id);
+    uint64_t grown_at = 0;
+    bool starves = false, stores = false;
+
+    for (const struct meta_store *h = s->stores; l && h; h = h->hh.next) {
+        const struct layout_figures *figures = layout_in(report_of(h), l->id);
+
+        starves = starves || (class_in(report_of(h), class_id)->stalled && migration_starves(h) && store_up(s, h->id));
+        stores = stores || figures->report.logical;
+        grown_at = MAX(grown_at, figures->grown_at);
+    }
+    if (!starves)
+        return UINT64_MAX;
+    return stores ? server_time(s) - (env_now(s->env) - grown_at) : 0;
+}
+
 bool migration_is_urgent(struct meta_server *s, uint64_t class_id)
 {
     for (const struct meta_store *h = s->stores; h; h = h->hh.next) {

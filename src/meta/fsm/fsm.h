@@ -248,6 +248,9 @@ struct fsm_shortage {
     uint64_t wanted; /* to be freed */
     uint64_t spare;  /* a trash no larger than this is left alone */
     unsigned kinds;  /* of the disks that lack the bytes (fsm_class_uses()) */
+    /* Files of these classes that were created after `since` are still on those disks, because their migration is stalled. */
+    const struct fsm_stall { uint64_t class_id, since; } *stalls;
+    uint32_t n_stalls;
     uint64_t cursor; /* the directory at which the next call continues its search; 0 at first */
     uint64_t freed;  /* result: what the chosen entries hold */
     bool spent;      /* result: the trash has nothing more to give */

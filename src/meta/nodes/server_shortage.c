@@ -20,7 +20,9 @@
 #define LOOK_NS (200 * NS_PER_MS)
 #define WEIGH_NS NS_PER_S          /* between evaluations of a trash whose number of entries has not changed */
 #define REFUSED_NS (5 * NS_PER_S)  /* A refused metadata operation counts as evidence for this long. */
-#define RECLAIMS_NS (5 * NS_PER_S) /* Writes keep waiting for this long after the last retained data has gone. */
+#define RECLAIMS_NS (5 * NS_PER_S) /* Writes keep waiting for this long after the last retained data has gone, or a node has had space. */
+#define EXPIRING_NS (2 * NS_PER_S) /* Every node sends a heartbeat within this time. */
+#define UNSHOWN_NS (60 * NS_PER_S) /* A filesystem shows the space of deleted files as free within this time. */
 
 /* ---- users' needs ---- */
 
@@ -36,6 +38,34 @@ bool shortage_concerns(struct meta_server *s, uint64_t store)
     return disk_kind_fits(node_disk_kind(s, store), default_disks(s)) || (h && h->chunks);
 }
 
+static bool awaits_space(struct meta_server *s, const struct meta_store *h)
+{
+    return h->size_before_at && env_now(s->env) - h->size_before_at < UNSHOWN_NS;
+}
+
+void shortage_note_expiry(struct meta_server *s)
+{
+    uint64_t first;
+
+    s->lead->shortage.expiring_at = env_now(s->env);
+    fsm_gc_range(s->fsm, &first, &s->lead->shortage.expired_trims);
+    for (struct meta_store *h = s->stores; h; h = h->hh.next) {
+        h->needs_after = 0;
+        if (!awaits_space(s, h)) {
+            h->size_before = h->used + h->free;
+            h->size_before_at = env_now(s->env);
+        }
+    }
+}
+
+/* What the node lacks, less the data of expired snapshots that it has deleted, but that its filesystem does not show as free yet. */
+static uint64_t shortfall_of(struct meta_server *s, const struct meta_store *h)
+{
+    const uint64_t unshown = awaits_space(s, h) ? h->size_before - MIN(h->size_before, h->used + h->free) : 0;
+
+    return h->shortfall - MIN(h->shortfall, unshown);
+}
+
 static uint64_t node_need(struct meta_server *s, const struct meta_store *h, unsigned blocking_kinds)
 {
     bool blocks_data = (h->notes & STORE_WRITE_WAITS) && s->lead->shortage.writes_fail;
@@ -46,7 +76,13 @@ static uint64_t node_need(struct meta_server *s, const struct meta_store *h, uns
         return 0;
     if (h->level < LEVEL_EVIDENCE || !TC_RULE(EXPIRY_EVIDENCE)) /* An older node cannot tell who has filled it. */
         return h->free < store_tight_below(h->capacity) ? store_relieved_at(h->capacity) - h->free : 0;
-    return MAX(h->debt, blocks_data || blocks_metadata || blocks_migration ? h->shortfall : 0);
+    return MAX(h->debt, blocks_data || blocks_metadata || blocks_migration ? shortfall_of(s, h) : 0);
+}
+
+/* A node deducts the data that awaits migration from its need. If none of that can leave, only the trash beside it can help a write. */
+static uint64_t need_in_a_stall(struct meta_server *s, const struct meta_store *h)
+{
+    return s->lead->shortage.writes_fail && store_up(s, h->id) && migration_starves(h) ? shortfall_of(s, h) : 0;
 }
 
 /* Until its replicas have left, a node also counts as the kind to which the default class is restricted. */
@@ -65,14 +101,16 @@ struct space_need shortage_need(struct meta_server *s)
     fsm_gc_range(s->fsm, &first, &last);
     for (struct meta_store *h = s->stores; h; h = h->hh.next) {
         const struct fsm_store *st = fsm_store(s->fsm, h->id);
-        uint64_t bytes = st ? node_need(s, h, blocking_kinds) : 0, next = MAX(h->gc_done + 1, first);
+        const uint64_t reported = st ? node_need(s, h, blocking_kinds) : 0, bytes = st && !reported ? need_in_a_stall(s, h) : reported;
+        const uint64_t next = MAX(h->gc_done + 1, first);
 
         if (!bytes || !h->needs_after)
             h->needs_after = bytes ? last + 1 : 0;
         if (first <= last && (next < MIN(h->needs_after, last + 1) || next + GC_BATCH <= last))
             continue;
         if ((bytes > most.bytes || (bytes && (kinds_of(s, h) & ~most.kinds))) && fsm_store_holds_groups(s->fsm, h->id))
-            most = (struct space_need){MAX(bytes, most.bytes), bytes > most.bytes ? st->node : most.node, most.kinds | kinds_of(s, h)};
+            most = (struct space_need){.bytes = MAX(bytes, most.bytes), .node = bytes > most.bytes ? st->node : most.node,
+                                       .kinds = most.kinds | kinds_of(s, h), .stalled = !reported && (!most.bytes || most.stalled)};
     }
     return most;
 }
@@ -97,6 +135,15 @@ static bool writes_fail(struct meta_server *s)
 
     for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
         if (lacks_space(s, pg->voters, pg->n, pg->quorums.w) || lacks_space(s, pg->next, pg->n_next, pg->next_quorums.w))
+            return true;
+    }
+    return false;
+}
+
+bool shortage_blocks_writes(struct meta_server *s)
+{
+    for (const struct meta_store *h = s->stores; s->lead->shortage.writes_fail && h; h = h->hh.next) {
+        if ((h->notes & STORE_WRITE_WAITS) && shortfall_of(s, h) && store_up(s, h->id))
             return true;
     }
     return false;
@@ -148,10 +195,21 @@ void shortage_tick(struct meta_server *s)
         l->shortage.names = names;
         l->shortage.weighed_at = now;
     }
-    if (!l->shortage.nothing_retained)
+    if (l->shortage.writes_fail && !l->shortage.nothing_retained)
         l->shortage.reclaims_until = now + RECLAIMS_NS;
     for (struct meta_store *h = s->stores; h; h = h->hh.next)
         sparing_update(s, h);
+}
+
+static bool is_expiring(struct meta_server *s, const struct meta_store *h)
+{
+    uint64_t first, last;
+
+    if (!s->lead->shortage.expiring_at)
+        return false;
+    fsm_gc_range(s->fsm, &first, &last);
+    return env_now(s->env) - s->lead->shortage.expiring_at < EXPIRING_NS ||
+           MAX(h->gc_done + 1, first) <= MIN(s->lead->shortage.expired_trims, last);
 }
 
 void shortage_beat(struct meta_server *s, struct meta_store *h, const struct store_beat_req *req, struct store_beat_res *res)
@@ -160,7 +218,10 @@ void shortage_beat(struct meta_server *s, struct meta_store *h, const struct sto
     h->shortfall = MIN(req->shortfall, req->capacity);
     h->notes = req->notes;
     res->retains = !s->lead->shortage.nothing_retained && TC_RULE(COPIES_SPARE_RETAINED);
-    res->reclaims = s->lead->shortage.writes_fail && env_now(s->env) < s->lead->shortage.reclaims_until;
+    res->expiring = is_expiring(s, h);
+    if (res->expiring && s->lead->shortage.writes_fail)
+        s->lead->shortage.reclaims_until = env_now(s->env) + RECLAIMS_NS;
+    res->reclaims = env_now(s->env) < s->lead->shortage.reclaims_until;
 }
 
 static bool has_lost_member(struct meta_server *s, const struct map_pg *pg)

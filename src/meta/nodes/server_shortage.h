@@ -10,10 +10,15 @@ struct space_need {
     uint64_t bytes; /* that users need on the storage node with the greatest need; 0: none */
     uint32_t node;
     unsigned kinds; /* a bit for the enum disk_kind of each node with a need */
+    bool stalled;   /* These nodes are short of space only because their data cannot migrate. */
 };
 
 /* Only this justifies expiring trash or scheduled snapshots early for the sake of a storage node. */
 struct space_need shortage_need(struct meta_server *s);
+/* Whether a write waits for more space than the snapshots that have already expired will free. */
+bool shortage_blocks_writes(struct meta_server *s);
+/* Call this when a snapshot expires early, and until it has been swept. Needs then wait for its trims, and so do refused writes. */
+void shortage_note_expiry(struct meta_server *s);
 /* Whether a user's operation has just been refused because the metadata servers' disks are full. */
 bool shortage_refuses_metadata(const struct meta_server *s);
 /* False for a node that only storage classes use. Users' writes do not need its space, however full it is. */

@@ -216,6 +216,7 @@ struct lead {
         uint64_t looked_at, weighed_at, names; /* The trash had so many entries when it was last weighed. */
         uint64_t refused_at;                   /* A metadata operation was last refused for lack of space. */
         uint64_t reclaims_until;
+        uint64_t expiring_at, expired_trims; /* when an early snapshot was last being swept, and the last trim at that time */
         bool nothing_retained; /* A shortage could cost neither trash nor scheduled snapshots. */
         bool writes_fail;      /* Some placement group lacks a write quorum that has space. */
     } shortage; /* server_shortage.c */
@@ -305,6 +306,7 @@ struct meta_store {
     uint64_t debt, shortfall; /* as in its last heartbeat, like the notes */
     uint32_t notes;
     uint64_t needs_after; /* 1 + the last trim that was pending when users came to need space on it; 0: they need none */
+    uint64_t size_before, size_before_at; /* its used plus free bytes before snapshots expired early */
     bool was_full; /* it is full, or has not caught up since */
     uint64_t room; /* its free space, or less if its fast device will fill up first */
     uint64_t weight, weighed_at; /* the usable size that the planner works with */

@@ -20,8 +20,9 @@
 #define LATE_NS (300 * NS_PER_S) /* The status warns about a snapshot that is this late. */
 #define LATE_CHECKED 10u         /* late schedules that one status document reports at most, and as many refused ones */
 #define NUMBERS_LOW 1000000u     /* The status warns from here on. The most schedules that there can be use so many in 40 days. */
-#define ROOM_NS (60 * NS_PER_S)  /* for the storage nodes to report the space that a deletion has freed */
-#define TRASH_NS (3 * NS_PER_S)  /* the same after the last of the trash was dropped */
+#define ROOM_NS (60 * NS_PER_S)  /* between early deletions, unless a write waits for them */
+#define FREED_NS (3 * NS_PER_S)  /* for the storage nodes to report the space that their trims have freed */
+#define PROPOSED_NS NS_PER_S     /* for a deletion to be applied */
 
 static void made(struct meta_server *s TC_UNUSED, struct meta_op *op TC_UNUSED, int status)
 {
@@ -49,30 +50,55 @@ static void make_due(struct meta_server *s, uint64_t now)
     }
 }
 
+/* Returns whether the snapshot that was deleted for its space is still there, or was until now. */
+static bool is_giving_way(struct meta_server *s, uint64_t now)
+{
+    struct snapshots_lead *l = s->lead->snapshots;
+    struct fsm_snapshot ended;
+    uint64_t first, last;
+
+    if (!l->schedule.giving_way)
+        return false;
+    fsm_gc_range(s->fsm, &first, &last);
+    if (last != s->lead->shortage.expired_trims) /* The wait for the space starts again when the nodes have done these trims. */
+        l->schedule.lacks_since = 0;
+    shortage_note_expiry(s);
+    l->schedule.giving_way = now < l->schedule.room_at + PROPOSED_NS || fsm_snapshot_ended(s->fsm, &ended);
+    return true;
+}
+
 /* Deletes a scheduled snapshot if space is short. The trash is emptied first, and a directory's newest snapshot is never deleted. */
 static void make_room(struct meta_server *s, uint64_t now)
 {
     struct snapshots_lead *l = s->lead->snapshots;
-    struct space_need need = shortage_need(s);
+    struct space_need need;
     struct fsm_snapshot ended;
     struct cmd_schedule cmd;
     bool trash_first;
 
-    if (!need.bytes || s->lead->shortage.nothing_retained || reap_waits(s)) {
+    if (is_giving_way(s, now))
+        return;
+    need = shortage_need(s);
+    if (!need.bytes || need.stalled || s->lead->shortage.nothing_retained || reap_waits(s)) {
         l->schedule.lacks_since = l->schedule.room_cursor = 0;
         return;
     }
     trash_first = trash_can_free_space(s);
     if (!trash_first && !l->schedule.lacks_since)
         l->schedule.lacks_since = now;
-    if (trash_first || now < l->schedule.room_next || now < l->schedule.lacks_since + TRASH_NS)
+    if (trash_first || now < l->schedule.lacks_since + FREED_NS)
+        return;
+    if (l->schedule.room_at && now < l->schedule.room_at + ROOM_NS && !shortage_blocks_writes(s))
         return;
     if (fsm_snapshot_ended(s->fsm, &ended) || !fsm_schedule_spare_on(s->fsm, need.kinds, &l->schedule.room_cursor, &cmd))
         return;
     cmd.node = need.node;
     LOG_INFO("meta", "space is low; deleting a scheduled snapshot early", "snapshot=%u", cmd.drop);
-    if (internal_propose(s, CMD_SCHEDULE, &cmd_schedule_schema, &cmd, NULL, NULL) == 0)
-        l->schedule.room_next = now + ROOM_NS;
+    if (internal_propose(s, CMD_SCHEDULE, &cmd_schedule_schema, &cmd, NULL, NULL) < 0)
+        return;
+    l->schedule.room_at = now;
+    l->schedule.giving_way = true;
+    shortage_note_expiry(s);
 }
 
 void schedule_tick(struct meta_server *s, uint64_t now)

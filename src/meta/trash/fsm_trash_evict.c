@@ -51,9 +51,15 @@ struct eviction {
 
 /* ---- weights ---- */
 
-/* Whether @files with so many @bytes in the class of @ino are on the disks that lack space. */
-static bool would_help(const struct eviction *e, uint64_t ino, uint64_t files, uint64_t bytes)
+/* Whether @files with so many @bytes in the class of @ino, none of them older than @btime, are on the disks that lack space. */
+static bool would_help(const struct eviction *e, uint64_t ino, uint64_t btime, uint64_t files, uint64_t bytes)
 {
+    const uint64_t class_id = e->s->n_stalls ? fsm_class_of(e->f, ino) : 0;
+
+    for (uint32_t i = 0; i < e->s->n_stalls; i++) {
+        if (e->s->stalls[i].class_id == class_id && btime >= e->s->stalls[i].since)
+            return true;
+    }
     return fsm_class_uses(e->f, bytes > files * UNSTRIPED_MAX ? ino : 0, e->s->kinds);
 }
 
@@ -70,7 +76,7 @@ static uint64_t entry_weight(struct eviction *e, const struct fsm_trash *t)
         bytes = in->nlink ? 0 : MAX((in->blocks + in->base.blocks) * BLOCK_SIZE, in->has_lease ? bytes : MIN(in->size, BY_SIZE_MAX));
     }
     files = MAX(files, 1);
-    if (!would_help(e, t->ino, files, bytes))
+    if (!would_help(e, t->ino, in ? in->btime : 0, files, bytes))
         return 0;
     return e->s->names ? files : MAX(bytes, files * BLOCK_SIZE);
 }
@@ -92,7 +98,7 @@ static void holder_add(struct eviction *e, uint64_t ino)
             return;
     }
     totals = dir->trash;
-    if (!would_help(e, ino, totals.files, totals.bytes)) /* Some of its entries may still help. */
+    if (!would_help(e, ino, UINT64_MAX, totals.files, totals.bytes)) /* Some of its entries may still help. */
         totals.bytes = (uint64_t)totals.held * BLOCK_SIZE;
     it = trash_oldest(e->f, &bounds, ino, 1);
     for (struct fsm_trash t; n < SAMPLE && kv_iter_valid(it) && trash_decode(kv_iter_value(it), &t); kv_iter_next(it), n++)

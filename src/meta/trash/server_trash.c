@@ -12,6 +12,8 @@
  */
 #include "common/base/work.h"
 #include "common/store/space_reserve.h"
+#include "meta/class/class.h"
+#include "meta/class/migration.h"
 #include "meta/fsm/fsm_salvage.h"
 #include "meta/server/server_expiry.h"
 #include "meta/nodes/server_shortage.h"
@@ -170,6 +172,18 @@ static struct fsm_shortage shortage_of_bytes(struct meta_server *s, uint64_t now
     return (struct fsm_shortage){.wanted = lack > l->trash->going ? lack - l->trash->going : 0, .spare = spare_bytes(s)};
 }
 
+static uint32_t find_stalls(struct meta_server *s, struct fsm_stall out[CLASSES_MAX])
+{
+    const struct classes *c = fsm_classes(s->fsm);
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; c && i < c->n; i++) {
+        out[n] = (struct fsm_stall){c->items[i].id, migration_stalled_since(s, c->items[i].id)};
+        n += out[n].since != UINT64_MAX;
+    }
+    return n;
+}
+
 /* A new entry may expire before a cursor, because it has a short retention or comes from a client's write-back log. */
 static void cursors_rewind(struct meta_server *s)
 {
@@ -264,6 +278,7 @@ void trash_tick(struct meta_server *s, uint64_t now)
     uint64_t pairs[2 * DROPS_MAX];
     struct cmd_trash cmd = {.rows = {pairs, 0}};
     struct fsm_shortage bytes, names;
+    struct fsm_stall stalls[CLASSES_MAX];
     struct salvage_row salvage;
     enum early_cause names_cause;
     struct space_need need;
@@ -282,6 +297,8 @@ void trash_tick(struct meta_server *s, uint64_t now)
     need = shortage_need(s);
     bytes = shortage_of_bytes(s, now, need.bytes);
     bytes.kinds = need.kinds;
+    bytes.stalls = stalls;
+    bytes.n_stalls = bytes.wanted ? find_stalls(s, stalls) : 0;
     names = shortage_of_names(s, now, &names_cause);
     cursors_rewind(s);
     n = expired(s, pairs);

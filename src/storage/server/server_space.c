@@ -37,6 +37,7 @@ struct node_space {
 
     /* According to the leader's last reply. */
     bool retains, reclaims;
+    uint64_t expiring_at; /* when it last said that a snapshot is giving way */
     uint32_t sharing;
 
     struct {
@@ -116,7 +117,7 @@ int node_space_answer(struct storage_server *s, int status)
         n->refused_since = now;
         return -TC_E_BACKPRESSURE;
     }
-    return n->reclaims && now - n->refused_since < PATIENCE_NS ? -TC_E_BACKPRESSURE : status;
+    return n->reclaims && now - MAX(n->refused_since, n->expiring_at) < PATIENCE_NS ? -TC_E_BACKPRESSURE : status;
 }
 
 /* What must be freed for writes to proceed for a while. Other programs may have taken a part of the reserve. */
@@ -183,6 +184,7 @@ void node_space_on_beat(struct storage_server *s, const struct store_beat_res *r
 {
     s->space->retains = res->retains;
     s->space->reclaims = res->reclaims;
+    s->space->expiring_at = res->expiring ? env_now(s->env) : s->space->expiring_at;
     s->space->sharing = MAX(res->sharing, 1U);
 }
 
