@@ -98,6 +98,11 @@ static void check_stranded(struct report *r, const struct status_capacity *c)
                           growth_action(r, &c->to_use_stranded));
 }
 
+static bool only_holds_fragments(const struct status_node *n)
+{
+    return n->holder_groups && n->pgs == n->holder_groups;
+}
+
 static const char *node_action(struct report *r, const struct status_node *n)
 {
     const char *text;
@@ -114,7 +119,7 @@ static const char *node_action(struct report *r, const struct status_node *n)
         text = CURE_NODE_DISK;
     else if (n->admin == ADMIN_DRAIN)
         text = "complete its drain";
-    else if (n->holder_groups && n->pgs == n->holder_groups && !n->leaving)
+    else if (only_holds_fragments(n) && !n->leaving)
         text = CURE_CLASS_DISKS;
     else if (n->crowded)
         text = report_text(r, "Tercet can use only %s of this disk, so remove any other data from it, or add a disk of at least %s and run "
@@ -130,7 +135,8 @@ static const char *node_action(struct report *r, const struct status_node *n)
 
 static void check_node(struct report *r, const struct status_node *n)
 {
-    bool full = node_has_flag(n, NODE_FULL), inodes = node_has_flag(n, NODE_FEW_FILES), fail = full && writes_fail(r->leader);
+    const bool full = node_has_flag(n, NODE_FULL), inodes = node_has_flag(n, NODE_FEW_FILES);
+    const bool takes_writes = full && n->state != NODE_DOWN && !only_holds_fragments(n), fail = takes_writes && writes_fail(r->leader);
     struct status_problem *p;
 
     if ((!full && !node_has_flag(n, NODE_NEARLY_FULL)) || (n->admin == ADMIN_DRAIN && !n->pgs))
@@ -140,7 +146,7 @@ static void check_node(struct report *r, const struct status_node *n)
                     inodes ? (full ? "has no inodes left" : "has few inodes left") : (full ? "is full" : "is nearly full"));
     p->severity = fail ? SEVERITY_ERROR : SEVERITY_WARNING;
     p->cure = report_text(r, "%s%s", node_action(r, n),
-                          fail ? "; until then, writes fail with ENOSPC" : full ? "; writes continue on the other nodes" : "");
+                          fail ? "; until then, writes fail with ENOSPC" : takes_writes ? "; writes continue on the other nodes" : "");
 }
 
 void report_space(struct report *r)

@@ -101,6 +101,8 @@ static void fill(struct life_story *l, size_t chunk_bytes, bool to_the_end)
         json_t *status = warned ? NULL : life_status(l);
 
         warned = warned || mentions(status, "% full") || mentions(status, "nearly full") || mentions(status, "few inodes");
+        if (warned && status)
+            cluster_log(l->c, "story: status warns after %u files", life_files_written());
         json_decref(status);
         life_wait(l, 200);
     }
