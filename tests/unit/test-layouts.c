@@ -325,6 +325,33 @@ START_TEST(a_dead_server_needs_a_disk_too)
 }
 END_TEST
 
+START_TEST(fragments_do_not_use_stranded_space)
+{
+    struct space_node nodes[3];
+    struct space s = space_of(nodes, (uint64_t[]){900, 300, 900}, 3);
+
+    for (uint32_t i = 0; i < 3; i++) {
+        nodes[i].used = nodes[i].fragment_bytes = 270 * GIB;
+        nodes[i].free -= nodes[i].used;
+    }
+    space_measure(&s);
+    ck_assert_uint_eq(space_outlook(&s, false).striped, 270 * GIB);
+}
+END_TEST
+
+/* The class of node 3 would otherwise seem to be nearly full. */
+START_TEST(small_replicas_do_not_inflate_other_disks)
+{
+    struct space_node nodes[3];
+    struct space s = space_of(nodes, (uint64_t[]){900, 900, 900}, 3);
+
+    nodes[0] = (struct space_node){.total = 900 * GIB, .free = GIB, .used = GIB, .chunks = GIB / 4096, .few_inodes = true};
+    nodes[2] = (struct space_node){.total = 900 * GIB, .free = 800 * GIB, .used = 100 * GIB, .fragment_bytes = 100 * GIB};
+    space_measure(&s);
+    ck_assert_uint_eq(s.stores[2].capacity, 900 * GIB);
+}
+END_TEST
+
 START_TEST(fragments_are_not_replicas)
 {
     struct space_node nodes[3];
@@ -390,6 +417,8 @@ int main(void)
     tcase_add_test(tc, added_disk_keeps_capacity);
     tcase_add_test(tc, replication_factor_changes);
     tcase_add_test(tc, stranded_space);
+    tcase_add_test(tc, fragments_do_not_use_stranded_space);
+    tcase_add_test(tc, small_replicas_do_not_inflate_other_disks);
     tcase_add_test(tc, a_dead_server_needs_a_disk_too);
     tcase_add_test(tc, fragments_are_not_replicas);
     tcase_add_test(tc, shared_disk_counts_once);

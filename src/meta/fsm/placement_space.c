@@ -17,6 +17,7 @@ struct disk {
     double free, used, chunks;
     double fraction; /* of new data that it receives */
     double size;
+    bool replicas;  /* It has some, and not only fragments. */
     uint32_t nodes; /* among which it is divided */
 };
 
@@ -82,6 +83,7 @@ static void add_up_disks(struct space *s, struct disk *disks)
         d->used += (double)node->used;
         d->chunks += (double)node->chunks + ((double)node->fragment_bytes / SMALL_FRAGMENT_BYTES);
         d->fraction += node->held + node->coming;
+        d->replicas = d->replicas || node->used > node->fragment_bytes;
     }
     for (uint32_t i = 0; i < s->n_stores; i++) { /* A disk whose nodes are all down counts as it was last reported. */
         if (s->nodes[i].total && isinf(disks[i].free))
@@ -92,9 +94,10 @@ static void add_up_disks(struct space *s, struct disk *disks)
 /*
  * Nodes count their data in whole blocks, which overstates small files, and an inode as VFS_FILE_BYTES of free space, which a sparse chunk
  * uses up. One factor for all nodes corrects both. Balancing ends where free space is proportional to shares, whatever the factor is, but
- * it would overshoot and oscillate with too low a factor, so the estimate is an upper bound.
+ * it would overshoot and oscillate with too low a factor, so the estimate is an upper bound. Disks without @replicas have their own factor,
+ * because small files do not reach them.
  */
-static double cost_of_a_byte(const struct space *s, const struct disk *disks)
+static double cost_of_a_byte(const struct space *s, const struct disk *disks, bool replicas)
 {
     double cost = 0;
 
@@ -102,7 +105,7 @@ static double cost_of_a_byte(const struct space *s, const struct disk *disks)
         const struct disk *d = &disks[i];
         double taken = (double)s->nodes[i].total - d->free;
 
-        if (!d->nodes || d->used == 0 || taken <= 0)
+        if (!d->nodes || d->used == 0 || taken <= 0 || d->replicas != replicas)
             continue;
         cost = fmax(cost, fmin(taken, s->nodes[i].few_inodes ? d->chunks * VFS_FILE_BYTES : d->used) / d->used);
     }
@@ -112,14 +115,16 @@ static double cost_of_a_byte(const struct space *s, const struct disk *disks)
 /* A node that has not reported is assumed to have as much of its disk to itself as the others have. */
 static void set_sizes(struct space *s, const struct disk *disks)
 {
+    const double fragment_cost = cost_of_a_byte(s, disks, false);
     double usable = 1, total = 1;
 
     for (uint32_t i = 0; i < s->n_stores; i++) {
         const struct disk *d = &disks[s->nodes[i].first];
+        const double cost = d->replicas ? s->cost : fragment_cost;
 
         if (!s->nodes[i].total)
             continue;
-        s->stores[i].capacity = MAX(space_bytes((d->used * s->cost + d->free) / MAX(d->nodes, 1u)), UINT64_C(1));
+        s->stores[i].capacity = MAX(space_bytes((d->used * cost + d->free) / MAX(d->nodes, 1u)), UINT64_C(1));
         usable += (double)s->stores[i].capacity;
         total += (double)s->nodes[i].total;
     }
@@ -154,6 +159,15 @@ static double quorum_headroom(const struct space *s, const struct disk *disks, c
     return sorted[MAX(g->quorums.w, 1u) - 1];
 }
 
+static bool has_replicas(const struct space *s)
+{
+    for (uint32_t i = 0; i < s->n_stores; i++) {
+        if (s->nodes[i].used > s->nodes[i].fragment_bytes)
+            return true;
+    }
+    return false;
+}
+
 void space_measure(struct space *s)
 {
     struct disk *disks = tc_calloc(s->n_stores + 1, sizeof(*disks));
@@ -163,7 +177,7 @@ void space_measure(struct space *s)
     count_groups(s);
     add_up_disks(s, disks);
     divide_disks(s, disks);
-    s->cost = cost_of_a_byte(s, disks);
+    s->cost = cost_of_a_byte(s, disks, has_replicas(s));
     set_sizes(s, disks);
     for (uint32_t i = 0; i < s->n_stores; i++)
         available = fmin(available, headroom(s, disks, i));
@@ -212,6 +226,13 @@ static double stored(const struct space *s, bool moving)
     return s->cost * fmax(held > 0 ? used / held : 0, largest ? replica_bytes(largest) / largest->held : 0);
 }
 
+/* Its fragments are on their way to the other nodes. */
+static bool is_drained(const struct placement_store *node)
+{
+    return node->role == PLACEMENT_OUT && node->alive && !node->foreign && !node->gone;
+}
+
+/* Fragments obey the same zones as replicas, so they cannot use stranded space either. */
 struct space_outlook space_outlook(const struct space *s, bool moving)
 {
     struct placement_seat *seats = placement_seats(s->stores, s->n_stores, s->n);
@@ -221,7 +242,7 @@ struct space_outlook space_outlook(const struct space *s, bool moving)
     for (uint32_t i = 0; i < s->n_stores; i++) {
         disks[s->nodes[i].first].fraction += seats[i].share;
         disks[s->nodes[i].first].size += seats[i].share > 0 ? (double)(placement_weight(s->stores[i].capacity) << 20) : 0;
-        fragments += seats[i].share > 0 ? (double)s->nodes[i].fragment_bytes * s->cost : 0;
+        fragments += seats[i].share > 0 || is_drained(&s->stores[i]) ? (double)s->nodes[i].fragment_bytes * s->cost : 0;
     }
     for (const struct disk *d = disks; d < disks + s->n_stores; d++) {
         if (d->fraction == 0)
@@ -237,7 +258,7 @@ struct space_outlook space_outlook(const struct space *s, bool moving)
     free(seats);
     return (struct space_outlook){.usable = space_bytes(usable), .stranded = space_bytes(size - replicas * usable),
                                   .complete = space_bytes(complete), .stored = space_bytes(stored(s, moving)),
-                                  .striped = size > 0 ? space_bytes(usable * fragments / size) : 0};
+                                  .striped = replicas > 0 ? space_bytes(fragments / replicas) : 0};
 }
 
 struct layout_space space_of_layout(const struct space *s, const struct placement_store *stores, uint32_t k, uint32_t m,
