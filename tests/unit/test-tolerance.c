@@ -283,7 +283,7 @@ static const struct {
     enum problem_code code;
     const char *advice; /* NULL if there is no such problem */
 } class_cases[] = {
-    {"{'deletions_paused':true}", "{'admin':'drain', 'fragment_bytes':1}", PROBLEM_NODE_DRAINING, "`tercet class resume`"},
+    {"{'deletions_paused':true}", "{'admin':'drain', 'fragment_bytes':1}", PROBLEM_NODE_DRAINING, "follow the progress"},
     {"{}", "{'admin':'drain', 'fragment_bytes':1}", PROBLEM_NODE_DRAINING, "follow the progress"},
     {"{'capacity':{'usable':1}}", "{'holder_groups':8, 'flags':['full']}", PROBLEM_NODE_FULL, "that the class uses"},
     {ARCHIVE("'usable':100, 'free':10"), "{}", PROBLEM_CLUSTER_FULL, "that the class uses"},
