@@ -2,12 +2,13 @@
 /* Implements notifier.h. A round delivers at most one message, so that each one is based on a fresh status. */
 #include "notify/notifier.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "admin/report.h"
 #include "common/base/json_any.h"
-#include "common/env/vfs_tree.h"
+#include "common/env/atomic_file.h"
 #include "notify/deliver.h"
 
 #define ASK_MS 2000u
@@ -62,11 +63,10 @@ static uint64_t now_ms(const struct notifier *n)
 static void save_run(struct env_job *j)
 {
     struct saving *s = container_of(j, struct saving, job);
-    char *from = tc_asprintf("%s/" LEDGER_FILE ".new", s->dir), *to = tc_asprintf("%s/" LEDGER_FILE, s->dir);
+    char *path = tc_asprintf("%s/" LEDGER_FILE, s->dir);
 
-    s->failed = !s->text || vfs_write_text(vfs_posix(), s->dir, LEDGER_FILE ".new", s->text) < 0 || rename(from, to) < 0;
-    free(from);
-    free(to);
+    s->failed = !s->text || atomic_file_write(AT_FDCWD, path, s->text, strlen(s->text), (struct atomic_file_options){}) < 0;
+    free(path);
 }
 
 static void save_done(struct env_job *j)
