@@ -24,7 +24,7 @@ int without_parse(const char *text, uint32_t *ret)
         while (i < ARRAY_SIZE(without_names) && (strlen(without_names[i]) != n || strncmp(without_names[i], word, n) != 0))
             i++;
         if (i == ARRAY_SIZE(without_names))
-            return mirror_fail("invalid --without: expected a list of owners, acls, xattrs, subseconds and versions");
+            return mirror_fail_as(FAIL_INPUT, "invalid --without: expected a list of owners, acls, xattrs, subseconds and versions");
         *ret |= 1u << i;
         word += n + (word[n] == ',');
     }

@@ -71,8 +71,8 @@ static int read_frame(struct channel *c, union frame *ret)
     if (n < sizeof(header))
         return n == 0 && !ferror(c->in) ? FRAME_END : broken(c);
     if (!wire_peek_header(slice_of(header, sizeof(header)), &h) || h.body_len > WIRE_BODY_MAX)
-        return mirror_fail("%s does not follow the mirror protocol%s", c->name,
-                           c->is_file ? "" : "; check that its login scripts print nothing");
+        return mirror_fail_as(FAIL_PROTOCOL, "%s does not follow the mirror protocol%s", c->name,
+                              c->is_file ? "" : "; check that its login scripts print nothing");
     c->frame = tc_realloc(c->frame, sizeof(header) + h.body_len);
     memcpy(c->frame, header, sizeof(header));
     if (fread(c->frame + sizeof(header), 1, h.body_len, c->in) < h.body_len)
@@ -109,7 +109,7 @@ bool channel_has_input(const struct channel *c)
 
 int channel_unexpected(struct channel *c, int type)
 {
-    return type == FRAME_END ? broken(c) : mirror_fail("unexpected message of type %d from %s", type, c->name);
+    return type == FRAME_END ? broken(c) : mirror_fail_as(FAIL_PROTOCOL, "unexpected message of type %d from %s", type, c->name);
 }
 
 int channel_expect(struct channel *c, enum mirror_frame type, union frame *ret)
@@ -217,7 +217,7 @@ int channel_send_plan(struct channel *c, const struct plan *p)
 static const char *keep_text(struct plan *p, struct wire_str text)
 {
     if (text.n && memchr(text.p, 0, text.n))
-        (void)mirror_fail("invalid plan: a name contains a NUL");
+        (void)mirror_fail_as(FAIL_PROTOCOL, "invalid plan: a name contains a NUL");
     return text.n ? pool_copy(&p->pool, text.p, text.n) : NULL;
 }
 

@@ -175,7 +175,7 @@ static int check_definition(struct mirror_cmd *c)
     int r = 0;
 
     if (!destination_local(m->destination) && (m->destination[0] == ':' || m->destination[strlen(m->destination) - 1] == ':'))
-        return mirror_fail("invalid destination %s: expected a path, or HOST:PATH", cli_quote(m->destination));
+        return mirror_fail_as(FAIL_INPUT, "invalid destination %s: expected a path, or HOST:PATH", cli_quote(m->destination));
     m->redefined = mirrors_has(&c->store, m->name);
     if (m->redefined && (r = mirrors_load(&c->store, m->name, &old)) == 0 &&
         (strcmp(old.source, m->source) != 0 || strcmp(old.destination, m->destination) != 0))
@@ -584,19 +584,21 @@ static const struct cli_option options[] = {
     {0},
 };
 
-#define CHANGE(action) .needs = NEEDS_FILES, .changes = true, .run = run, .op = (action)
+#define CHANGE(action) .tolerates = "key", .needs = NEEDS_FILES, .changes = true, .run = run, .op = (action)
+#define RECEIVE(action) .tolerates = "config key", .needs = NEEDS_FILES, .changes = true, .run = run, .op = (action)
 
 static const struct subcommand subcommands[] = {
     {"add", "NAME DIR [HOST:]DEST", "define a mirror or change its options, and enable its timer",
      "every rate ssh retention lock compliance after without take-over no-systemd", CHANGE(DO_ADD)},
     {"run", "NAME", "bring the copy up to date, resuming an interrupted run", "restart", CHANGE(DO_RUN)},
-    {"status", "[NAME]", "show how far behind each mirror of this host is", .needs = NEEDS_FILES, .run = run, .op = DO_STATUS},
+    {"status", "[NAME]", "show how far behind each mirror of this host is", .tolerates = "key", .needs = NEEDS_FILES, .run = run,
+     .op = DO_STATUS},
     {"verify", "NAME", "compare every file of the copy with the source", "quick repair", CHANGE(DO_VERIFY)},
     {"remove", "NAME", "stop a mirror and delete its snapshots, but not the copy", "force no-systemd", CHANGE(DO_REMOVE)},
     {"serve", "DEST", "receive a mirror; the sender starts this, or ssh as a forced command", "retention lock compliance after",
-     CHANGE(DO_SERVE)},
+     RECEIVE(DO_SERVE)},
     {"finish", "DEST", "at the destination: complete an interrupted run without the source", "retention lock compliance after",
-     CHANGE(DO_FINISH)},
+     RECEIVE(DO_FINISH)},
     {"settings", "FILE DIR", "after a restore: apply the quotas, schedules and retentions in DEST/settings.json", "own-keys servers",
      .needs = NEEDS_MOUNT, .changes = true, .run = do_settings},
     {0},

@@ -225,7 +225,7 @@ int destination_open(struct destination *d, const struct receiver_options *optio
 
     *d = (struct destination){.options = *options, .root = -1, .state = -1, .lock = -1, .tree = -1, .held = -1, .fresh = -1};
     if (hello && (hello->cluster.n == 0 || hello->mirror.n == 0 || action > HELLO_TAKE_OVER))
-        return mirror_fail("the sender did not identify itself");
+        return mirror_fail_as(FAIL_PROTOCOL, "the sender did not identify itself");
     if (action == HELLO_ADD && hello->existing && !has_state(options->path))
         return not_a_destination(d);
     r = open_directories(d, action != HELLO_USE) < 0 ? -1 : status_load(d, action == HELLO_TAKE_OVER);

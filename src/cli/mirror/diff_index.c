@@ -269,7 +269,7 @@ int diff_settings(int top, settings_fn *fn, void *arg)
         if (path)
             fn(arg, path, &x->settings[i]);
         else
-            r = mirror_fail("cannot find a directory that has settings in the snapshot");
+            r = mirror_fail_as(FAIL_NOT_FOUND, "cannot find a directory that has settings in the snapshot");
         free(path);
     }
     index_free(x);

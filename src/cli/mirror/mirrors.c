@@ -199,8 +199,8 @@ int timers_set(const char *name, uint64_t interval_s)
     int r = interval_s ? write_interval(directory, interval_s) : 0;
 
     if (r == 0 && needed && (setup_run(reload, false) != 0 || setup_run(change, false) != 0))
-        r = mirror_fail("`systemctl %s --now %s %s` failed; if Tercet's systemd units are not installed, use --no-systemd", verb, run,
-                        verify);
+        r = mirror_fail_as(FAIL_SYSTEM, "`systemctl %s --now %s %s` failed; if Tercet's systemd units are not installed, use "
+                           "--no-systemd", verb, run, verify);
     if (r == 0 && !interval_s && delete_in(directory, "interval", ".conf") == 0)
         (void)rmdir(directory);
     return r;

@@ -59,7 +59,7 @@ int plan_measure(struct plan *p)
     for (uint32_t i = 0; i < p->n; i++) {
         for (int side = 0; side < PLAN_SIDES; side++) {
             if (item_in(&p->items[i], side) && !measure_one(p, i, side))
-                return mirror_fail("invalid plan: item %u is not in a directory below the top", i);
+                return mirror_fail_as(FAIL_PROTOCOL, "invalid plan: item %u is not in a directory below the top", i);
         }
     }
     return 0;

@@ -83,15 +83,15 @@ static const char *item_fault(const struct plan *p, uint32_t index, uint32_t wit
 int plan_validate(struct plan *p, uint32_t without)
 {
     if (p->n == 0)
-        return mirror_fail("invalid plan: it is empty");
+        return mirror_fail_as(FAIL_PROTOCOL, "invalid plan: it is empty");
     for (uint32_t i = 0; i < p->n; i++) {
         const char *fault = item_fault(p, i, without);
 
         if (fault)
-            return mirror_fail("invalid plan: item %u has %s", i, fault);
+            return mirror_fail_as(FAIL_PROTOCOL, "invalid plan: item %u has %s", i, fault);
     }
     if (!places_are_unique(p, OLD) || !places_are_unique(p, NEW))
-        return mirror_fail("invalid plan: two items have the same place");
+        return mirror_fail_as(FAIL_PROTOCOL, "invalid plan: two items have the same place");
     return plan_measure(p);
 }
 

@@ -282,7 +282,7 @@ static int transfer_resumed(struct transfer *t)
         return -1;
     for (uint32_t i = 0; i < t->plan->n && t->trees[OLD].top < 0; i++) {
         if (t->plan->items[i].flags & ITEM_PATCH)
-            return require_base(s) < 0 ? -1 : mirror_fail("the receiver's plan needs a snapshot that does not exist");
+            return require_base(s) < 0 ? -1 : mirror_fail_as(FAIL_PROTOCOL, "the receiver's plan needs a snapshot that does not exist");
     }
     s->resumed = true;
     return transfer_data(t, s->far.item, s->far.offset);
@@ -363,7 +363,7 @@ static int repair_base(struct sender *s)
 
 static int make_up_loss(struct sender *s)
 {
-    (void)mirror_fail("the destination's %s", cli_printable(s->loss));
+    (void)mirror_fail_as(FAIL_CORRUPT, "the destination's %s", cli_printable(s->loss));
     if (!s->far.empty)
         return repair_base(s);
     recover_by("copying everything again");

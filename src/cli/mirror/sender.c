@@ -324,7 +324,7 @@ static int greet(struct sender *s, enum hello_action action, uint32_t without)
     if (pthread_create(&s->pinger, NULL, ping, s) == 0)
         return 0;
     s->pinging = false;
-    return mirror_fail("cannot create a thread");
+    return mirror_fail_as(FAIL_SYSTEM, "cannot create a thread");
 }
 
 int sender_tidy(struct sender *s)

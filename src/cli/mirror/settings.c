@@ -174,8 +174,8 @@ static int create_with_own_keys(struct restorer *t, const char *path, const json
         r = mirror_fail_errno("cannot create its parent");
     else if (ioctl(parent, TERCET_IOC_SYNC) < 0)
         r = mirror_fail_errno("cannot sync its parent");
-    else
-        r = share_get(t->context->f, &t->context->members, full, &root, why, sizeof(why)) < 0 ? mirror_fail("%s", why) : 0;
+    else if ((r = share_get(t->context->f, &t->context->members, full, &root, why, sizeof(why))) < 0)
+        r = mirror_fail_as(context_failure(r), "%s", why);
     if (r == 0)
         printf("Created %s; give its clients a new key with: tercet key add NAME --dir=%s\n", cli_quote(full), cli_quote(full));
     close_fd(&parent);

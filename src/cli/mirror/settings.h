@@ -10,7 +10,7 @@
 
 #include "cli/dispatch/command.h"
 
-/* The document for the directories in the snapshot @top, which the caller frees. Returns NULL after mirror_fail(). */
+/* The document for the directories in the snapshot @top, which the caller frees. Returns NULL after mirror_fail_as(). */
 char *settings_collect(int top, const char **out_versioned); /* That is the path of a versioned directory in it, or NULL. */
 
 /*

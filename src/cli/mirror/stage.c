@@ -280,7 +280,7 @@ int stage_data(struct stage *s, const struct frame_data *data)
     if (!it || data->item < s->item || (data->item == s->item && data->offset < s->offset) || length == 0 ||
         (data->bytes.n && data->zeros) || data->offset > it->attrs.size || length > it->attrs.size - data->offset ||
         !((it->flags & ITEM_PATCH) || (item_is_created(it) && S_ISREG(it->attrs.mode) && data->bytes.n)))
-        return mirror_fail("the data for item %u does not match the plan", data->item);
+        return mirror_fail_as(FAIL_PROTOCOL, "the data for item %u does not match the plan", data->item);
     if (advance_to(s, data->item) < 0)
         return -1;
     if (it->skip & SKIP_DATA) {
@@ -300,7 +300,7 @@ int stage_unreadable(struct stage *s, const struct frame_skip *skip)
     const struct item *it = skip->item < s->d->plan.n ? &s->d->plan.items[skip->item] : NULL;
 
     if (!it || skip->item < s->item || !S_ISREG(it->attrs.mode) || !((it->flags & ITEM_PATCH) || item_is_created(it)))
-        return mirror_fail("the skipped item %u does not match the plan", skip->item);
+        return mirror_fail_as(FAIL_PROTOCOL, "the skipped item %u does not match the plan", skip->item);
     if (!s->d->may_skip) { /* An earlier release began the run. */
         errno = (int)skip->error;
         return plan_fail(&s->d->plan, skip->item, "read");

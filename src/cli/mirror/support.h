@@ -2,8 +2,8 @@
 /*
  * Helpers for the code of `tercet mirror`: error reporting and durable file writes.
  *
- * Unless a comment says otherwise, the functions in src/cli/mirror return 0, or -1 after recording a message with mirror_fail(). Only the
- * first message is kept, in one global buffer. The command prints it at its end, or the receiver sends it to the sender.
+ * Unless a comment says otherwise, the functions in src/cli/mirror return 0, or -1 after recording a message with mirror_fail_as(). Only
+ * the first message is kept, in one global buffer. The command prints it at its end, or the receiver sends it to the sender.
  */
 #pragma once
 
@@ -14,7 +14,6 @@
 
 /* Records a message and its code unless there is one already, and returns -1. */
 int mirror_fail_as(enum failure code, const char *fmt, ...) TC_PRINTF(2, 3);
-#define mirror_fail(...) mirror_fail_as(FAIL_OTHER, __VA_ARGS__)
 /* The same, with the code of errno, and with ": " and its text appended. */
 int mirror_fail_errno(const char *fmt, ...) TC_PRINTF(1, 2);
 enum failure mirror_failure(void); /* the code of mirror_error() */

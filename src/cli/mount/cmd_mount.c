@@ -199,7 +199,7 @@ static int make_dir(const struct mount *m)
     if (m->mounted || access(m->dir, F_OK) == 0)
         return 0;
     if (daemon_make_parents(m->dir, why, sizeof why) < 0)
-        return cli_failed(m->s.cli, "%s", why);
+        return cli_fail(m->s.cli, FAIL_SYSTEM, "%s", why);
     if (mkdir(m->dir, 0) < 0 && errno != EEXIST)
         return cli_fail(m->s.cli, failure_of(errno), "cannot create %s: %s", cli_quote(m->dir), strerror(errno));
     return 0;
@@ -254,7 +254,7 @@ static int examine_mount(struct mount *m, const struct mountinfo *now)
         cli_note(m->s.cli, "replacing the mount on %s, %s", cli_quote(m->dir),
                  dead ? "whose daemon has died" : "which has never connected; programs that were waiting for it get an error");
         if (setup_run(detach, false) != 0)
-            return cli_failed(m->s.cli, FSTAB " is up to date, but %s cannot be unmounted", cli_quote(m->dir));
+            return cli_fail(m->s.cli, FAIL_SYSTEM, FSTAB " is up to date, but %s cannot be unmounted", cli_quote(m->dir));
         m->mounted = false;
         return 0;
     }
@@ -287,11 +287,11 @@ static int install(struct mount *m, const struct mountinfo *now, const char *was
         return status;
     reverted = !repairs && write_fstab(m, text, was ? was : "") == 0;
     if (access("/sbin/mount.tercet", X_OK) != 0)
-        return cli_failed(m->s.cli, "cannot mount %s because mount(8) needs /sbin/mount.tercet; %s. Install the package or link "
-                          "mount.tercet there, or mount with: tercet-fuse %s %s", cli_quote(m->dir),
-                          reverted ? FSTAB " is unchanged" : FSTAB " has the new entry", cli_quote(m->source), cli_quote(m->dir));
-    return cli_failed(m->s.cli, "cannot mount %s; %s. Fix the error above and run this command again", cli_quote(m->dir),
-                      reverted ? FSTAB " is unchanged" : FSTAB " has the new entry");
+        return cli_fail(m->s.cli, FAIL_SYSTEM, "cannot mount %s because mount(8) needs /sbin/mount.tercet; %s. Install the package or link "
+                        "mount.tercet there, or mount with: tercet-fuse %s %s", cli_quote(m->dir),
+                        reverted ? FSTAB " is unchanged" : FSTAB " has the new entry", cli_quote(m->source), cli_quote(m->dir));
+    return cli_fail(m->s.cli, FAIL_SYSTEM, "cannot mount %s; %s. Fix the error above and run this command again", cli_quote(m->dir),
+                    reverted ? FSTAB " is unchanged" : FSTAB " has the new entry");
 }
 
 static int configure(struct mount *m)

@@ -156,8 +156,8 @@ static int umount_dir(const struct cli *cli, struct mountinfo *m)
         r = cli_fail(u->cli, FAIL_UNREACHABLE, "%s could not be unmounted within %llu s; try --force or --lazy", cli_quote(u->dir),
                      (unsigned long long)timeout_s);
     else
-        r = cli_failed(u->cli, "cannot unmount %s; if it is busy, `fuser -m %s` shows which processes use it",
-                       cli_quote(u->dir), cli_quote(u->dir));
+        r = cli_fail(u->cli, FAIL_SYSTEM, "cannot unmount %s; if it is busy, `fuser -m %s` shows which processes use it",
+                     cli_quote(u->dir), cli_quote(u->dir));
     mount_daemon_close(&daemon);
     return r;
 }

@@ -63,7 +63,8 @@ static int report(const struct cli *cli, const char *dir, const struct outcome *
         return CLI_OK;
     }
     if (o->after_error)
-        return cli_failed(cli, "%s: the mount failed during the upgrade (%s); see its log", cli_quote(dir), strerror(o->after_error));
+        return cli_fail(cli, FAIL_SYSTEM, "%s: the mount failed during the upgrade (%s); see its log", cli_quote(dir),
+                        strerror(o->after_error));
     if (o->after.generation == o->before.generation && error != ENOEXEC)
         return cli_fail(cli, failure_of(error), "cannot upgrade %s: %s; nothing was changed", cli_quote(dir),
                         error == EPERM ? "only root or the user who mounted it can do that" : "some written data could not be flushed");
@@ -118,7 +119,7 @@ static int upgrade_all(const struct cli *cli)
     size_t n = 0;
 
     if (!f)
-        return cli_failed(cli, "cannot read /proc/self/mountinfo: %s", strerror(errno));
+        return cli_fail(cli, failure_of(errno), "cannot read /proc/self/mountinfo: %s", strerror(errno));
     while (mountinfo_next(f, &m)) {
         bool skip = strcmp(m.type, "fuse.tercet") != 0;
 

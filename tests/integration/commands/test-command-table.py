@@ -35,7 +35,7 @@ ARGUMENTS = {
 # The machine that runs a command, if it is not the first. The fourth is a server without metadata, and the fifth is fresh.
 MACHINES = {'init': 4, 'join': 4, 'leave': 3, 'set-address': 3}
 # Mirrors are defined in the directory of the configuration, so that file need not be valid.
-INDIRECT = {('mirror status', 'config'), ('mirror status', 'key')}
+INDIRECT = {('mirror status', 'config')}
 # Values for options, by the name of the option or else of its value.
 VALUES = {'servers': 'm2', 'since': '1h', 'until': 'now', 'type': 'node', 'severity': 'info', 'mount': '/mnt/t', 'url': 'http://m1',
           'users': '/etc/tercet/users', 'placement': 'own', 'timeout-ms': '2000', 'state': '/var/lib/tercet', 'DIR': '/srv/disk2',
