@@ -49,19 +49,6 @@ static bool same_file(const struct stat *a, const struct stat *b)
            a->st_mtim.tv_nsec == b->st_mtim.tv_nsec && a->st_ctim.tv_sec == b->st_ctim.tv_sec && a->st_ctim.tv_nsec == b->st_ctim.tv_nsec;
 }
 
-static bool same_keys(const struct keyfile *a, const struct keyfile *b)
-{
-    bool same = a->n == b->n;
-
-    for (uint32_t i = 0; i < a->n && same; i++) {
-        const struct keyfile_line *x = &a->lines[i], *y = &b->lines[i];
-
-        same = x->server == y->server && x->key == y->key && x->generation == y->generation && x->secret == y->secret &&
-               memcmp(x->value, y->value, sizeof x->value) == 0;
-    }
-    return same;
-}
-
 static int load(struct keyfile *ret, char *err, size_t err_size)
 {
     struct keyfile k;
@@ -202,7 +189,7 @@ void own_key_reload(void)
         return;
     }
     own->unusable[0] = '\0';
-    if (!same_keys(&k, &own->keys)) {
+    if (!keyfile_equal(&k, &own->keys)) {
         own->keys = k;
         own->version++;
         own->refused[0] = '\0';
@@ -234,7 +221,7 @@ int own_key_rotate(const char *text, char *why, size_t why_size)
         snprintf(why, why_size, "%s was not changed, because %s; another rotation may be running", own->path, refusal);
         r = -TC_E_INVAL;
     }
-    if (r == 0 && !same_keys(&now, &next))
+    if (r == 0 && !keyfile_equal(&now, &next))
         r = config_text_replace(own->path, was, text, why, why_size);
     if (was)
         explicit_bzero(was, strlen(was));

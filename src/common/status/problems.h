@@ -36,7 +36,7 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
 #define PROBLEM_CODES(P) \
     /* The metadata cluster. */ \
     P(PROBLEM_AUTH_FAILED, "auth_failed", CLUSTER, ERROR, \
-      "run `tercet key add NAME` on a server and save its output on this host, in the key file named above, with mode 0600") \
+      "on this host, run `ssh SERVER tercet key add NAME | tercet key install --key=FILE` for the key file named above") \
     P(PROBLEM_AUTH_DISABLED, "auth_disabled", CLUSTER, INFO, "enable authentication, which needs no downtime: see `tercet key --help`") \
     P(PROBLEM_KEY_ROTATING, "key_rotating", CLUSTER, INFO, "run `tercet key rotate` to finish it") \
     P(PROBLEM_KEY_RETIRED, "key_retired", CLUSTER, INFO, \
