@@ -64,20 +64,63 @@ static bool append(struct text *t, char *lines, size_t limit)
     return fits;
 }
 
+/* Returns the item of @problems that is the cause of @p, or NULL. */
+static const json_t *cause_among(const json_t *problems, const json_t *p)
+{
+    const json_t *cause = json_object_get(p, "cause");
+
+    for (size_t i = 0; cause && i < json_array_size(problems); i++) {
+        const json_t *c = json_array_get(problems, i);
+
+        if (!json_object_get(c, "cause") && json_equal(json_object_get(c, "code"), json_object_get(cause, "code")) &&
+            json_equal(json_object_get(c, "subject"), json_object_get(cause, "subject")))
+            return c;
+    }
+    return NULL;
+}
+
+static size_t count_causes(const json_t *problems)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < json_array_size(problems); i++)
+        n += !cause_among(problems, json_array_get(problems, i));
+    return n;
+}
+
+/* The suggested actions and the consequences give way to further problems. */
+static void add_details(struct text *t, const json_t *problems, const json_t *p)
+{
+    char *cure = one_line(json_text(p, "cure", ""));
+
+    if (*cure && !json_object_get(p, "cause"))
+        (void)append(t, tc_asprintf("  -> %s\n", cure), t->max / 2);
+    free(cure);
+    for (size_t i = 0; i < json_array_size(problems) && t->n < t->max / 2; i++) {
+        const json_t *other = json_array_get(problems, i);
+        char *what = cause_among(problems, other) == p ? one_line(json_text(other, "what", "")) : NULL;
+
+        if (what)
+            (void)append(t, tc_asprintf("  also: %s\n", what), t->max / 2);
+        free(what);
+    }
+}
+
 static void add_problems(struct text *t, const json_t *problems, bool resolved)
 {
     for (size_t i = 0; i < json_array_size(problems); i++) {
         const json_t *p = json_array_get(problems, i);
-        char *what = one_line(json_text(p, "what", "")), *cure = one_line(json_text(p, "cure", ""));
         const char *label = resolved ? "resolved" : severity_words[status_word_value(severity_words, json_text(p, "severity", ""))];
+        char *what;
 
-        /* The suggested actions give way to further problems. */
+        if (cause_among(problems, p))
+            continue;
+        what = one_line(json_text(p, "what", ""));
         if (t->left_out || !append(t, tc_asprintf("%s: %s\n", label, what), t->max - ENDING_BYTES))
             t->left_out++;
-        else if (*cure)
-            (void)append(t, tc_asprintf("  -> %s\n", cure), t->max / 2);
+        else
+            add_details(t, problems, p);
         free(what);
-        free(cure);
     }
 }
 
@@ -100,7 +143,7 @@ static char *text_of(const struct message_origin *from, const struct plan *plan,
 
 static char *title_of(const struct message_origin *from, const struct plan *plan)
 {
-    size_t appeared = plan ? json_array_size(plan->appeared) + plan->omitted : 0, resolved = plan ? json_array_size(plan->resolved) : 0;
+    size_t appeared = plan ? count_causes(plan->appeared) + plan->omitted : 0, resolved = plan ? json_array_size(plan->resolved) : 0;
     char cluster[CLUSTER_NAME_SIZE];
 
     device_text_take(cluster, sizeof cluster, wire_str_of(from->cluster));

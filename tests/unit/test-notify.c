@@ -114,6 +114,23 @@ START_TEST(once_each_way_whatever_the_text)
 }
 END_TEST
 
+START_TEST(consequences_are_listed_below_their_cause)
+{
+    struct status_problem *p = add(PROBLEM_PGS_DEGRADED, 0);
+
+    p->cause = (struct status_cause){.present = true, .code = PROBLEM_NODE_DOWN};
+    p->cure = "not this";
+    add(PROBLEM_NODE_DOWN, 2)->cure = "start it";
+    p = cluster.problems.items;
+    p->cause.subject = p[1].subject;
+    run(&a, 2 * DELAY_MS);
+    SENT(1, 2, 0);
+    ck_assert_ptr_nonnull(strstr(sent.last.title, ": 1 new problem"));
+    ck_assert_ptr_nonnull(strstr(sent.last.text, "  -> start it\n  also: problem of 0 at "));
+    ck_assert_ptr_null(strstr(sent.last.text, "not this"));
+}
+END_TEST
+
 START_TEST(blips_and_notices_are_silent_and_flapping_is_one_problem)
 {
     for (unsigned i = 0; i < 20; i++) {
@@ -402,6 +419,7 @@ int main(void)
 
     tcase_add_checked_fixture(all, setup, teardown);
     tcase_add_test(all, once_each_way_whatever_the_text);
+    tcase_add_test(all, consequences_are_listed_below_their_cause);
     tcase_add_test(all, blips_and_notices_are_silent_and_flapping_is_one_problem);
     tcase_add_test(all, a_warning_that_becomes_an_error_is_announced_once_more);
     tcase_add_test(all, any_code_and_subject_is_its_own_problem);
