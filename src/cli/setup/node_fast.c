@@ -216,9 +216,9 @@ static int restart(struct move *m)
     if (status != 0)
         return status;
     if (is_running(m))
-        return cli_failed(m->s->cli, "cannot stop storage node %" PRIu32 UNCHANGED ". Give the same --state and --no-systemd as for "
-                          "`tercet init` or `tercet join`. If you start the node in another way, set `fast` in its section of %s and "
-                          "restart it", m->node->id, cli_quote(m->s->conf));
+        return cli_fail(m->s->cli, FAIL_REFUSED, "cannot stop storage node %" PRIu32 UNCHANGED ". Give the same --state and --no-systemd "
+                        "as for `tercet init` or `tercet join`. If you start the node in another way, set `fast` in its section of %s "
+                        "and restart it", m->node->id, cli_quote(m->s->conf));
     status = configure(m, m->s->fast, true);
     if (status == 0 && m->asked->rebuild && m->state.admitted)
         r = disk_quarantine(vfs_posix(), m->node->data);
@@ -242,8 +242,8 @@ static int await_move(struct move *m)
     if (status != 0 || has_arrived(m))
         return status;
     (void)configure(m, m->state.home.dir, true);
-    return cli_failed(m->s->cli, "storage node %" PRIu32 " could not move its journal and index to %s, so they remain where they were; "
-                      "its log gives the reason", m->node->id, destination(m));
+    return cli_fail(m->s->cli, FAIL_INCOMPLETE, "storage node %" PRIu32 " could not move its journal and index to %s, so they remain "
+                    "where they were; its log gives the reason", m->node->id, destination(m));
 }
 
 static int await_up(struct move *m)

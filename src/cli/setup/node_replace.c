@@ -118,9 +118,9 @@ static int restart_in(const struct swap *w, const char *dir)
     if (status != 0)
         return status;
     if (is_running(w))
-        return cli_failed(w->s->cli, "cannot stop storage node %" PRIu32 ". Give the same --state and --no-systemd as for `tercet init` or "
-                          "`tercet join`. If you start the node in another way, set `data` in its section of %s and restart it",
-                          w->node->id, cli_quote(w->s->conf));
+        return cli_fail(w->s->cli, FAIL_REFUSED, "cannot stop storage node %" PRIu32 ". Give the same --state and --no-systemd as for "
+                        "`tercet init` or `tercet join`. If you start the node in another way, set `data` in its section of %s and "
+                        "restart it", w->node->id, cli_quote(w->s->conf));
     status = configure(w, dir);
     started = setup_start(w->s, "storage", w->node->id);
     return status ? status : started;
