@@ -145,8 +145,8 @@ def expect(code, subject, *changes):
 
 
 def start_hook(c, web):
+    Web.calls.clear()  # A problem may be announced as soon as the target exists.
     assert configure(c, '[hook]\nurl = http://%s/%s\n' % (web, SECRET) + QUICK, 'hook') == {('hook', None)}
-    Web.calls.clear()
 
 
 @suite.case
