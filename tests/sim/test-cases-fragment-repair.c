@@ -476,6 +476,10 @@ START_TEST(a_readmitted_holder_continues_without_a_gap)
     substitute->id = holders[0];
     store_boot(substitute);
     substitute->id = scene.c->opt.n_store;
+    for (unsigned i = 0; i < 30 && cluster_store_of(scene.c, holders[0]) == original; i++) {
+        cluster_say(scene.c, holders[0], STORE_REPLACE); /* It has another address, so it needs confirmation. */
+        run_ms(1000);
+    }
     AWAIT(cluster_store_of(scene.c, holders[0]) != original && group_now(group)->n_next);
     store_kill(substitute);
     store_boot(node_at(holders[0]));

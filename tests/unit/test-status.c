@@ -2,7 +2,7 @@
 /*
  * Tests the typed status against recordings in tests/golden/status. Each has the replies of a real cluster of one release, and the
  * documents that were derived from them before the status was typed. Keys and metrics may be added, but those that were recorded must keep
- * their values. Run it from the root of the source tree, or set TC_GOLDEN_DIR.
+ * their values, except for the wording of suggested actions. Run it from the root of the source tree, or set TC_GOLDEN_DIR.
  */
 #include <check.h>
 #include <stdio.h>
