@@ -5,6 +5,7 @@ import json
 import os
 
 import suite
+from advice import cures
 from cluster import LET_GO, Cluster, have_root, read, skip, wait_until, write
 
 suite.declare()
@@ -82,7 +83,7 @@ with Disks(metas=1, storages=3 + saved, cluster_conf='pg_count=16') as c:
     assert problem['severity'] == 'warning' and 'ZC11ABCD' in problem['what'] and 'fans' in problem['cure'], problem
     assert 'node_smart_failing' not in [p['code'] for p in c.problems()] and 'HOT/COLD' in c.tercet('node', 'list').stdout
     assert nodes(c)[2]['smart'] == 'temperature'
-    answers('true, "nvme": {"value": 0}')
+    cures('node_temperature', c, lambda advice: (advice.says('airflow'), answers('true, "nvme": {"value": 0}')), beside='node_down')
     wait_until('the cooled disk', lambda: nodes(c)[2].get('smart') == 'passed', 60)
     assert 'node_temperature' not in [p['code'] for p in c.problems()]
     print('ok: a disk that is only too hot is not one to replace')
