@@ -306,8 +306,8 @@ void node_progress_update(struct node_progress *p, const struct meta_status *lea
     const struct status_node *n = status_find_node(leader, p->node);
 
     p->fresh = false;
-    p->gone = !n;
-    if (p->gone)
+    p->gone = !n && !(p->verb == NODE_REPLACE && status_find_problem(&leader->newcomers, p->node)); /* A removed node is coming back. */
+    if (!n)
         return;
     if (p->verb == NODE_DRAIN)
         look_drain(p, leader, n);

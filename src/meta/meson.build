@@ -36,6 +36,7 @@ meta_fsm_sources = files(
   'fsm/fsm_salvage_journal.c',
   'fsm/fsm_session.c',
   'fsm/fsm_settings.c',
+  'fsm/fsm_former_nodes.c',
   'fsm/fsm_losses.c',
   'events/fsm_early_expiry.c',
   'events/fsm_events.c',

@@ -171,7 +171,8 @@ static int await_disk(struct join *j, const struct disk *d, bool *ret_again)
         }
         st = status_find_node(&j->doc, d->node);
         wait = status_find_problem(&j->doc.newcomers, d->node);
-        if (wait && j->replace && (j->s.system_disk || !setup_on_system_disk(d->dir)))
+        /* Without a node of that ID, the leader takes the daemon for that of a removed node whose disk is not mounted. */
+        if (wait && (j->replace || !st) && (j->s.system_disk || !setup_on_system_disk(d->dir)))
             replace_request(j, d->node, NODE_REPLACE);
         else if (wait && env_now(j->s.env) - since > UNMOUNTED_NS)
             return cli_fail(j->s.cli, FAIL_REFUSED, "%s: %s", wait->what, wait->cure);

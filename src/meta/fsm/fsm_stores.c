@@ -10,6 +10,7 @@
 #include "meta/class/class_restore.h"
 #include "meta/fsm/fsm_recovery.h"
 #include "meta/fsm/fsm_replication.h"
+#include "meta/fsm/fsm_former_nodes.h"
 
 #define STORES_MAX 1024u
 
@@ -132,6 +133,7 @@ void stores_prune(struct fsm *f)
 
         if (f->stores[i].state != STORE_REPLACED || fsm_store_holds_groups(f, id))
             continue;
+        former_node_record(f, &f->stores[i]);
         row_del(f, key_u64(TAB_STORE, id));
         memmove(&f->stores[i], &f->stores[i + 1], (f->n_stores - i - 1) * sizeof(*f->stores));
         f->n_stores--;

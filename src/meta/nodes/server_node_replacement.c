@@ -13,7 +13,8 @@
  * - On an operator's command (`tercet node replace`), if every group has a quorum without the old node.
  *
  * A newcomer at another address always needs that command, because it may have the number by mistake. So does one on the root filesystem
- * in place of a node that had a disk of its own, and the command must then allow the system disk.
+ * in place of a node that had a disk of its own, and the command must then allow the system disk. That still holds after
+ * the node has been removed or abandoned, when its daemon would otherwise join as a new node.
  *
  * Replacements are accepted one at a time, and not while an entry of the planner is in flight, so that each is judged by the groups as the
  * previous entry left them.
@@ -30,6 +31,7 @@
 #include <stdio.h>
 
 #include "common/env/resolver.h"
+#include "meta/fsm/fsm_former_nodes.h"
 #include "meta/nodes/server_lagging.h"
 
 #define NEWCOMERS_MAX 64u
@@ -44,6 +46,7 @@ struct newcomer {
     bool granted; /* An operator has approved the replacement. */
     bool corrupt; /* It stands in for the old node, whose corrupt files are still in its directory (PROTOCOL 4.15). */
     bool duplicate; /* The old node is running. */
+    bool removed;   /* The old node has been removed or abandoned. */
     bool elsewhere, system_disk; /* It differs from the old node in its address, and in being on the root filesystem. */
     uint64_t since, asked_at, looked_at;
     uint64_t held, groups, lacking; /* the old node's bytes, its groups, and those of them that lack a quorum without it */
@@ -120,6 +123,11 @@ static bool here(struct meta_server *s, const struct newcomer *c)
     return c->asked_at && env_now(s->env) - c->asked_at < GONE_NS;
 }
 
+static bool is_waiting(struct meta_server *s, const struct newcomer *c)
+{
+    return here(s, c) && c->wait && !fsm_store(s->fsm, c->store);
+}
+
 /* Copies text for JSON messages, and replaces quotes and everything except printable ASCII. */
 static void copy_text(char *to, size_t room, struct wire_str from)
 {
@@ -183,6 +191,7 @@ static void describe(struct meta_server *s, struct newcomer *c, const struct fsm
 {
     const struct meta_store *h = store_find_health(s, old->store);
 
+    c->removed = false;
     c->held = h ? h->used : 0;
     c->elsewhere = !is_text(old->endpoint, req->endpoint);
     c->system_disk = moves_to_system_disk(s, old, req);
@@ -235,7 +244,10 @@ static void what_text(const struct newcomer *c, char out[TEXT_MAX])
         snprintf(held, sizeof(held), "%llu MiB", (unsigned long long)(c->held >> 20));
     else
         snprintf(held, sizeof(held), "%llu %s groups", (unsigned long long)c->groups, c->kinds);
-    if (c->corrupt)
+    if (c->removed)
+        snprintf(out, TEXT_MAX, "storage node %u was removed, but its daemon (%s) is running with an empty data directory on the system "
+                 "disk, %s", c->node, c->endpoint, c->dir);
+    else if (c->corrupt)
         snprintf(out, TEXT_MAX, "storage node %u cannot serve its %s, because the journal or the index in %s is corrupt or outdated; its "
                  "files are unchanged", c->node, held, c->dir);
     else if (c->elsewhere)
@@ -261,6 +273,12 @@ static void cure_text(const struct newcomer *c, char out[TEXT_MAX])
     const char *when = c->corrupt ? "Otherwise," : "If the disk is lost,";
     char first[256] = "", meanwhile[256] = "";
 
+    if (c->removed) {
+        snprintf(out, TEXT_MAX, "on its host, run `systemctl disable --now tercet-storage@%u`, and delete its section from the "
+                 "configuration. To add it again, mount a new disk at %s instead, or run `tercet node replace %u --allow-system-disk`",
+                 c->node, c->dir, c->node);
+        return;
+    }
     if (c->blocked) {
         snprintf(out, TEXT_MAX, "%s. Keep the old disk and its files: %llu %s groups have no quorum without them. Start the other storage "
                  "nodes; if their disks are lost too, `tercet recover` shows how to continue", first_check(c),
@@ -286,18 +304,53 @@ static void refuse(struct meta_server *s, const struct request *q, uint32_t wait
     server_reply(s, q->peer, q->id, q->type, -TC_E_BUSY, &store_register_res_schema, &res);
 }
 
+/* Tells the newcomer why it has to wait, and logs that unless the reason is still @was. */
+static void keep_waiting(struct meta_server *s, const struct request *q, const struct newcomer *c, uint32_t was)
+{
+    char what[TEXT_MAX], cure[TEXT_MAX], *why;
+
+    what_text(c, what);
+    cure_text(c, cure);
+    if (c->wait != was)
+        LOG_WARN("meta", "a storage node started with an empty data directory", "node=%u what=\"%s\" cure=\"%s\"", c->node, what, cure);
+    why = tc_asprintf("%s: %s", what, cure);
+    refuse(s, q, c->wait, why);
+    free(why);
+}
+
+static bool removed_node_waits(struct meta_server *s, const struct request *q)
+{
+    const struct store_register_req *req = q->msg;
+    struct fsm_store former;
+    struct newcomer *c;
+    uint32_t was;
+
+    if (!req->system_disk || !fsm_former_node(s->fsm, req->node, &former) || !is_text(former.endpoint, req->endpoint) ||
+        !moves_to_system_disk(s, &former, req))
+        return false;
+    c = newcomer_ask(s, req, false);
+    was = c->removed ? c->wait : 0;
+    c->removed = c->system_disk = true;
+    c->held = c->groups = c->lacking = 0;
+    c->wait = STORE_WAIT_SYSTEM_DISK;
+    if (!c->granted)
+        keep_waiting(s, q, c, was);
+    return !c->granted;
+}
+
 bool replacement_waits(struct meta_server *s, const struct request *q)
 {
     const struct store_register_req *req = q->msg;
     const struct fsm_store *old = fsm_store_of_node(s->fsm, req->node);
     uint64_t now = env_now(s->env);
     struct lead *l = s->lead;
-    char what[TEXT_MAX], cure[TEXT_MAX], *why;
     struct newcomer *c;
     uint32_t was;
 
-    if (!req->empty || !old || fsm_store(s->fsm, req->store))
+    if (!req->empty || fsm_store(s->fsm, req->store))
         return false;
+    if (!old)
+        return removed_node_waits(s, q);
     c = newcomer_ask(s, req, false);
     describe(s, c, old, req);
     if (now - c->since < LOOK_NS) { /* Wait until the other nodes have been heard. */
@@ -320,13 +373,7 @@ bool replacement_waits(struct meta_server *s, const struct request *q)
         *c = (struct newcomer){0};
         return false;
     }
-    what_text(c, what);
-    cure_text(c, cure);
-    if (c->wait != was)
-        LOG_WARN("meta", "a storage node started with an empty data directory", "node=%u what=\"%s\" cure=\"%s\"", req->node, what, cure);
-    why = tc_asprintf("%s: %s", what, cure);
-    refuse(s, q, c->wait, why);
-    free(why);
+    keep_waiting(s, q, c, was);
     return true;
 }
 
@@ -420,7 +467,7 @@ static int choose(struct meta_server *s, const struct node_admin_req *req, struc
     for (uint32_t i = 0; s->lead->newcomers && i < NEWCOMERS_MAX; i++) {
         struct newcomer *c = &s->lead->newcomers[i];
 
-        if (c->node != req->node || !here(s, c) || !c->wait || (req->endpoint.n && !is_text(c->endpoint, req->endpoint)))
+        if (c->node != req->node || !is_waiting(s, c) || (req->endpoint.n && !is_text(c->endpoint, req->endpoint)))
             continue;
         *ret = c;
         if (!c->elsewhere)
@@ -448,19 +495,19 @@ int replacement_approve(struct meta_server *s, const struct node_admin_req *req)
     struct newcomer *c = NULL;
     int r;
 
-    if (!old)
-        return -TC_E_NOENT;
     r = choose(s, req, &c);
+    if (!old && (r < 0 || !c->removed))
+        return -TC_E_NOENT;
     if (r == -TC_E_AGAIN && store_up(s, old->store))
         return has_predecessor(s, req->node) ? 0 : -TC_E_BUSY; /* The rebuild may have just begun by itself. */
     if (r < 0)
         return r;
     if (c->system_disk && !req->system_disk)
         return -TC_E_XDEV;
-    if (groups_lacking(s, old->store, false, c->since, NULL))
+    if (old && groups_lacking(s, old->store, false, c->since, NULL))
         return -TC_E_QUORUM_LOST;
     LOG_INFO("meta", "an administrator approved the replacement of a storage node", "node=%u store=%016llx endpoint=%s", req->node,
-             (unsigned long long)old->store, c->endpoint);
+             (unsigned long long)(old ? old->store : 0), c->endpoint);
     c->granted = true;
     return 0;
 }
@@ -474,7 +521,7 @@ void replacement_problems(struct meta_server *s, struct meta_status *d)
         char what[TEXT_MAX], cure[TEXT_MAX];
         struct status_problem *p;
 
-        if (!here(s, c) || !c->wait)
+        if (!is_waiting(s, c))
             continue;
         what_text(c, what);
         cure_text(c, cure);
