@@ -29,7 +29,7 @@ void report_fini(struct report *r)
 
 /* ---- wording ---- */
 
-static const char *quoted(struct report *r, const char *name)
+const char *report_quote(struct report *r, const char *name)
 {
     return status_keep(&r->pool, text_quote(name, strlen(name)));
 }
@@ -76,12 +76,13 @@ const char *report_look_at(struct report *r, const char *daemon, uint32_t id, co
                            "only its address has changed, run `tercet set-address` on it", machine);
     return report_text(r, "on %s, check `systemctl status %s@%u` and `journalctl -u %s@%u -n 20`; without systemd, start it with `%s "
                        "%s--id=%u`%s", report_host(endpoint, host), daemon, id, daemon, id, daemon,
-                       r->m.config ? report_text(r, "--config=%s ", quoted(r, r->m.config->path)) : "", id, lost);
+                       r->m.config ? report_text(r, "--config=%s ", report_quote(r, r->m.config->path)) : "", id, lost);
 }
 
-/* A metadata server that responds and whose key file is sound, or NULL. Commands on other hosts can be pointed at it. */
-static const char *sound_server(const struct report *r, const struct status_subject *but)
+/* A metadata server that responds, whose key file is sound and that has what @p lacks, or NULL. Commands can be pointed at it. */
+static const char *sound_server(const struct report *r, const struct status_problem *p)
 {
+    const struct status_subject *but = &p->subject;
     const struct status_node *n = but->kind == SUBJECT_STORAGE ? status_find_node(r->leader, but->id) : NULL;
     const char *found = NULL;
 
@@ -89,6 +90,7 @@ static const char *sound_server(const struct report *r, const struct status_subj
         const struct meta_status *d = &r->s.servers[i];
 
         if (d->present && d->formatted && !status_has_problem(&d->problems, PROBLEM_SERVER_KEY_FILE, d->id) &&
+            (p->code != PROBLEM_NOTIFY_MISSING || !status_has_problem(&d->problems, p->code, d->id)) &&
             (!found || (n && endpoint_same_host(found, n->endpoint))))
             found = r->m.endpoints[i];
     }
@@ -99,7 +101,8 @@ static const char *sound_server(const struct report *r, const struct status_subj
 static void fill_in_hosts(struct report *r)
 {
     for (struct status_problem *p = r->problems.items; p && p < r->problems.items + r->problems.n; p++) {
-        const char *endpoint = strstr(p->cure, "tercet join") || strstr(p->cure, "ssh HOST") ? sound_server(r, &p->subject) : NULL;
+        const bool wanted = strstr(p->cure, "tercet join") || strstr(p->cure, "ssh HOST cat") || strstr(p->cure, "scp -p HOST:");
+        const char *endpoint = wanted ? sound_server(r, p) : NULL;
         const char *port, *join;
         char host[HOST_MAX_BYTES];
 
@@ -107,8 +110,10 @@ static void fill_in_hosts(struct report *r)
             continue;
         join = strtoul(port, NULL, 10) == CONFIG_PORT_META && !strchr(host, ':') ? host : endpoint + strlen("tcp://");
         p->cure = problem_substitute(&r->pool, p->cure, "`tercet join`", "`tercet join HOST DIR`");
-        p->cure = problem_substitute(&r->pool, p->cure, "tercet join HOST", report_text(r, "tercet join %s", quoted(r, join)));
-        p->cure = problem_substitute(&r->pool, p->cure, "ssh HOST", report_text(r, "ssh %s", quoted(r, host)));
+        p->cure = problem_substitute(&r->pool, p->cure, "tercet join HOST", report_text(r, "tercet join %s", report_quote(r, join)));
+        p->cure = problem_substitute(&r->pool, p->cure, "ssh HOST cat", report_text(r, "ssh %s cat", report_quote(r, host)));
+        p->cure = problem_substitute(&r->pool, p->cure, "scp -p HOST:", report_text(r, "scp -p %s:", report_quote(r, strchr(host, ':') ?
+                                     report_text(r, "[%s]", host) : host)));
     }
 }
 
@@ -172,10 +177,10 @@ static void check_clients(struct report *r)
     STATUS_FOREACH(c, r->leader->silent_sessions) {
         if ((c->writing || c->silent_ms <= MOUNT_ASLEEP_MS) && !c->locked_out) /* That is reported with the cluster key. */
             problem_add(r, PROBLEM_CLIENT_SILENT, 0, "client %s has not responded for %" PRIu64 " s; it had %" PRIu64 " files open for "
-                        "writing", quoted(r, c->client), c->silent_ms / 1000, c->writing)->subject.name = c->client;
+                        "writing", report_quote(r, c->client), c->silent_ms / 1000, c->writing)->subject.name = c->client;
     }
     STATUS_FOREACH(name, r->leader->fenced_clients)
-        problem_add(r, PROBLEM_CLIENT_FENCED, 0, "client %s is read-only because it was evicted or has lost a lock", quoted(r, *name))
+        problem_add(r, PROBLEM_CLIENT_FENCED, 0, "client %s is read-only because it was evicted or has lost a lock", report_quote(r, *name))
             ->subject.name = *name;
 }
 

@@ -45,6 +45,7 @@ json_t *report_problems_json(const struct report *r);
 void report_relay(struct report *r, const struct status_problem_list *list);
 /* Formats a suggested action, which @r owns. */
 #define report_text(r, ...) status_format(&(r)->pool, __VA_ARGS__)
+const char *report_quote(struct report *r, const char *name); /* for a shell */
 /* Lists IDs as "1, 2, 3", with @before_last as the last separator. A long list ends with "and 20 more". */
 const char *report_ids(struct report *r, const struct status_numbers *ids, const char *before_last);
 /* Whether the leader hears any daemon on the host of @endpoint. */

@@ -13,6 +13,7 @@
 
 #include "admin/report.h"
 
+#define HOSTS_NAMED 10u
 #define APART_NS (2 * (int64_t)NS_PER_S)
 
 struct reading {
@@ -73,15 +74,22 @@ static void check_off(struct report *r, const struct report_clock *c, const char
 static void check_synchronized(struct report *r)
 {
     json_t *hosts = json_object();
+    const char *names = "";
     char host[HOST_MAX_BYTES];
 
     STATUS_FOREACH(c, r->clocks) {
+        const size_t known = json_object_size(hosts);
+
         if (!c->time->synchronized && c->time->source != TIME_SERVERS && !c->time->off)
             json_object_set_new(hosts, report_host(c->endpoint, host), json_true());
+        if (json_object_size(hosts) > known && known <= HOSTS_NAMED)
+            names = report_text(r, "%s%s%s", names, known ? ", " : "", known < HOSTS_NAMED ? host : "and the others");
     }
     if (json_object_size(hosts))
         problem_add(r, PROBLEM_CLOCK_UNSYNCHRONIZED, 0, "no time synchronization (NTP) detected on %zu host%s", json_object_size(hosts),
-                    plural(json_object_size(hosts)));
+                    plural(json_object_size(hosts)))
+            ->cure = report_text(r, "on %s, enable NTP (systemd-timesyncd or chrony) with `timedatectl set-ntp true`, unless a hypervisor "
+                                 "sets the clock", names);
     json_decref(hosts);
 }
 
@@ -94,11 +102,11 @@ static void check_time_server(struct report *r, const struct status_ntp *s, uint
         return;
     if (s->state == NTP_SILENT) {
         p = problem_add(r, PROBLEM_TIME_SERVER_UNUSABLE, 0, "time server %s does not respond to metadata server %u", s->name, id);
-        p->cure = "check its name in the [time] section of the configuration, and that UDP port 123 is open";
+        p->cure = report_text(r, "check its name, and that UDP port 123 is open; otherwise %s", p->cure);
     } else if (s->state == NTP_DISAGREES) {
         p = problem_add(r, PROBLEM_TIME_SERVER_UNUSABLE, 0, "time server %s disagrees with the other time servers", s->name);
-        p->cure = "list at least three time servers in [time] and remove this one if it is wrong; do not mix servers that smear leap "
-                  "seconds with servers that do not";
+        p->cure = report_text(r, "if it is wrong, %s. List at least three time servers, and do not mix those that smear leap seconds with "
+                              "those that do not", p->cure);
     } else {
         p = problem_add(r, PROBLEM_TIME_SERVER_UNUSABLE, 0, "time server %s %s metadata server %u", s->name,
                         s->state == NTP_REFUSES ? "refuses requests from" : "is unsynchronized, according to", id);

@@ -295,6 +295,21 @@ static void check_alone(struct report *r, unsigned voters)
         problem_add(r, PROBLEM_TOO_FEW_SERVERS, 0, "there are only two metadata servers: if either fails, the filesystem is unavailable");
 }
 
+/* A server that refuses this host's key says nothing else, so the advice can only name the first. */
+static void report_refusal(struct report *r)
+{
+    const char *path = own_key_path(), *usual = status_keep(&r->pool, own_key_default_path(CONFIG_PATH_DEFAULT));
+    const char *install = "tercet key install --replace", *ssh;
+    char host[HOST_MAX_BYTES];
+
+    ssh = report_quote(r, report_host(r->m.endpoints[0], host));
+    if (*path && strcmp(path, usual) != 0)
+        install = report_text(r, "%s --key=%s", install, report_quote(r, path));
+    problem_add(r, PROBLEM_AUTH_FAILED, 0, "authentication failed: %s", own_key_refusal())->cure =
+        report_text(r, "on a client, run `ssh %s tercet key add $(hostname -s) | %s`, or `ssh %s tercet key renew $(hostname -s) | %s` if "
+                    "that key exists. On a server, install the cluster key from another server instead", ssh, install, ssh, install);
+}
+
 void report_members(struct report *r)
 {
     const struct status_member_list *group = group_of(r);
@@ -302,7 +317,7 @@ void report_members(struct report *r)
     bool loading = false;
 
     if (report_refused(r)) {
-        problem_add(r, PROBLEM_AUTH_FAILED, 0, "authentication failed: %s", own_key_refusal());
+        report_refusal(r);
         return;
     }
     for (unsigned i = 0; i < r->s.n; i++) {

@@ -251,7 +251,7 @@ static void check_disks(struct report *r)
     STATUS_FOREACH(n, r->leader->nodes) {
         if (own && n->state == NODE_UP && node_has_flag(n, NODE_SYSTEM_DISK))
             problem_add(r, PROBLEM_NODE_SYSTEM_DISK, n->node, "storage node %u (%s) stores its data on the system disk", n->node,
-                        n->endpoint);
+                        n->endpoint)->cure = report_text(r, "if it should have a dedicated disk, %s", report_replace_disk(r, n));
     }
 }
 

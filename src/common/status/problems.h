@@ -35,9 +35,10 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
  */
 #define PROBLEM_CODES(P) \
     /* The metadata cluster. */ \
-    P(PROBLEM_AUTH_FAILED, "auth_failed", CLUSTER, ERROR, \
-      "on this host, run `ssh SERVER tercet key add NAME | tercet key install --key=FILE` for the key file named above") \
-    P(PROBLEM_AUTH_DISABLED, "auth_disabled", CLUSTER, INFO, "enable authentication, which needs no downtime: see `tercet key --help`") \
+    P(PROBLEM_AUTH_FAILED, "auth_failed", CLUSTER, ERROR, NULL) \
+    P(PROBLEM_AUTH_DISABLED, "auth_disabled", CLUSTER, INFO, \
+      "enable it without downtime: run `tercet key new` on a server, give every other server and client a key as `tercet key --help` " \
+      "shows, and then run `tercet key plaintext never`") \
     P(PROBLEM_KEY_ROTATING, "key_rotating", CLUSTER, INFO, "run `tercet key rotate` to finish it") \
     P(PROBLEM_KEY_RETIRED, "key_retired", CLUSTER, INFO, \
       "run `tercet key renew NAME` for those that are still needed, and revoke the others") \
@@ -74,7 +75,8 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_SERVER_NOT_MEMBER, "server_not_member", META, INFO, \
       "if it was just added, wait; otherwise stop it. To add it back, rename its data directory, start it and run `tercet meta add N`") \
     P(PROBLEM_SERVER_WRONG_CLUSTER, "server_wrong_cluster", META, ERROR, \
-      "check that every metadata server uses this cluster's configuration and data directory") \
+      "check that every metadata server uses this cluster's configuration and data directory, and stop any server of a former cluster " \
+      "that had the same addresses") \
     P(PROBLEM_SERVER_EMPTY, "server_empty", META, ERROR, \
       "run `tercet format` if this is a new cluster; a server whose disk was replaced is rebuilt by the leader automatically") \
     P(PROBLEM_SERVER_FAILED, "server_failed", META, WARNING, \
@@ -96,7 +98,8 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
       "upgrade or start it; some features are unavailable until all metadata servers support them") \
     P(PROBLEM_NOTIFY_FAILED, "notify_failed", META, WARNING, \
       "check notify.conf and the server's log on that host, and then run `tercet notify test`") \
-    P(PROBLEM_NOTIFY_MISSING, "notify_missing", META, INFO, "copy notify.conf from another metadata server to that host") \
+    P(PROBLEM_NOTIFY_MISSING, "notify_missing", META, INFO, \
+      "on that host, run `scp -p HOST:/etc/tercet/notify.conf /etc/tercet/`, and copy any scripts that the file names") \
     /* One storage node. */ \
     P(PROBLEM_NODE_DOWN, "node_down", STORAGE, WARNING, \
       "start tercet-storage on that host; if its disk has failed, first mount a new one at the same path") \
@@ -136,8 +139,7 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_NODE_KEEPS_CHUNKS, "node_keeps_chunks", STORAGE, WARNING, \
       "keep the node running and its disk as it is; it deletes them once the other nodes have space and intact copies, or the affected " \
       "files have been deleted") \
-    P(PROBLEM_NODE_SYSTEM_DISK, "node_system_disk", STORAGE, INFO, \
-      "if it should have a dedicated disk, drain the node, mount the disk and restart the node") \
+    P(PROBLEM_NODE_SYSTEM_DISK, "node_system_disk", STORAGE, INFO, NULL) \
     P(PROBLEM_NODE_OLD_VERSION, "node_old_version", STORAGE, INFO, \
       "upgrade or start it; older versions do not preserve data for snapshots") \
     /* Redundancy and capacity. */ \
@@ -165,7 +167,8 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_STRIPES_UNREADABLE, "stripes_unreadable", CLUSTER, ERROR, \
       "start any storage nodes that are down, and keep all old disks; `tercet damaged` lists the files and how to recover them") \
     P(PROBLEM_CLASSES_SUGGESTED, "classes_suggested", CLUSTER, INFO, \
-      "`tercet class add archive --dry-run` shows the capacity and the fault tolerance that a storage class would have") \
+      "`tercet class add archive --dry-run` shows the capacity and the fault tolerance that a storage class would have, " \
+      "and `tercet class add archive` adds it") \
     P(PROBLEM_REBUILD_PAUSED, "rebuild_paused", STORAGE, WARNING, NULL) \
     P(PROBLEM_EXPIRED_EARLY, "expired_early", CLUSTER, WARNING, NULL) \
     P(PROBLEM_LOCK_BLOCKED, "lock_blocked", CLUSTER, WARNING, \
@@ -185,9 +188,8 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_CLIENT_OLD_VERSION, "client_old_version", CLIENT, INFO, NULL) \
     P(PROBLEM_FILES_UNCLEAN, "files_unclean", CLUSTER, INFO, \
       "no action is needed; the replicas are reconciled in the background, and read-write mounts can use the files in the meantime") \
-    P(PROBLEM_QUOTA_FULL, "quota_full", DIRECTORY, INFO, "delete files in that directory, or raise the limit with `tercet quota set`") \
-    P(PROBLEM_QUOTA_SOFT, "quota_soft", DIRECTORY, INFO, \
-      "delete files in that directory; a soft limit is enforced once it has been exceeded for 7 days") \
+    P(PROBLEM_QUOTA_FULL, "quota_full", DIRECTORY, INFO, NULL) \
+    P(PROBLEM_QUOTA_SOFT, "quota_soft", DIRECTORY, INFO, NULL) \
     P(PROBLEM_SNAPSHOT_SPACE, "snapshot_space", CLUSTER, INFO, CURE_SNAPSHOTS) \
     P(PROBLEM_SNAPSHOT_LIMIT, "snapshot_limit", CLUSTER, INFO, CURE_SNAPSHOTS) \
     P(PROBLEM_SNAPSHOT_RATE, "snapshot_rate", CLUSTER, WARNING, \
@@ -205,10 +207,9 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_CLOCK_AHEAD, "clock_ahead", CLUSTER, WARNING, "if the servers' clocks are right, run `tercet clock reset`") \
     P(PROBLEM_EXPIRY_DELAYED, "expiry_delayed", CLUSTER, INFO, \
       "if that time is right, run `tercet clock confirm`; otherwise correct the clocks and run `tercet clock reset`") \
-    P(PROBLEM_CLOCK_UNSYNCHRONIZED, "clock_unsynchronized", CLUSTER, INFO, \
-      "enable NTP (systemd-timesyncd or chrony), unless these are virtual machines whose hypervisor sets the clock") \
+    P(PROBLEM_CLOCK_UNSYNCHRONIZED, "clock_unsynchronized", CLUSTER, INFO, NULL) \
     P(PROBLEM_TIME_SERVER_UNUSABLE, "time_server_unusable", HOST, INFO, \
-      "list a different time server in the [time] section of the configuration") \
+      "replace it in the [time] section of each server's configuration, and restart the daemons one server at a time") \
     /* A problem that an older release reports without a code, and whose text is not recognized. */ \
     P(PROBLEM_OTHER, "other", CLUSTER, WARNING, NULL)
 STATUS_ENUM(problem_code, PROBLEM_UNKNOWN, PROBLEM_CODES)

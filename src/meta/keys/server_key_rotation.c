@@ -10,6 +10,7 @@
  * This file also rereads the server's key file when that changes, serves the requests that list this server's secrets or replace that file,
  * and reports in the status an unfinished rotation and the clients that are locked out because their secret was retired.
  */
+#include <ctype.h>
 #include <jansson.h>
 #include <stdio.h>
 
@@ -222,6 +223,16 @@ static struct status_problem *name_clients(struct meta_status *d, enum problem_c
     return problem_add(d, code, 0, "%s%s%s", what, list->n ? ": " : "", list->n ? list->text : "");
 }
 
+/* A mount calls itself HOST:MOUNTPOINT. The client chooses that name, so nothing but a plain host name may get into a command. */
+static const char *host_of_client(struct meta_status *d, const struct wire_str client)
+{
+    uint32_t n = 0;
+
+    while (n < client.n && (isalnum((unsigned char)client.p[n]) || (n && (client.p[n] == '-' || client.p[n] == '.'))))
+        n++;
+    return n && n + 1 < client.n && memcmp(client.p + n, ":/", 2) == 0 ? status_format(&d->pool, "%.*s", (int)n, client.p) : "CLIENT";
+}
+
 void keys_status(struct meta_server *s, struct meta_status *d)
 {
     const struct cluster_keys *l = fsm_keys(s->fsm);
@@ -231,6 +242,7 @@ void keys_status(struct meta_server *s, struct meta_status *d)
     struct key_use *uses;
     size_t first = d->problems.n;
     const char *renew[2] = {"NAME", "NAME"}; /* a retired key that no client uses, and one that some client does */
+    struct wire_str user = {0};              /* that client */
     uint32_t n;
 
     if (!current(s))
@@ -240,16 +252,18 @@ void keys_status(struct meta_server *s, struct meta_status *d)
         const struct key_info *k = rights_key(&r, u->key);
 
         name_add(!is_retired(s, u->secret) ? &old : u->client.n ? &mounts : &keys, u->client.n || !k ? u->client : k->name);
-        if (k && is_retired(s, u->secret))
+        if (k && is_retired(s, u->secret)) {
             renew[u->client.n > 0] = status_keep(&d->pool, text_quote(k->name.p, k->name.n));
+            user = u->client.n ? u->client : user;
+        }
     }
     if (mounts.n) {
         struct status_problem *p = name_clients(d, PROBLEM_KEY_RETIRED, &mounts, "clients are locked out, because the secret of their key "
                                                 "was retired");
 
         p->severity = SEVERITY_WARNING;
-        p->cure = status_format(&d->pool, "renew each key, as with `tercet key renew %s | ssh HOST tercet key install --replace`, where "
-                                "HOST is its client, or revoke the key if it is unused", renew[1]);
+        p->cure = status_format(&d->pool, "renew each key, as with `tercet key renew %s | ssh %s tercet key install --replace`, or revoke "
+                                "the key if it is unused", renew[1], host_of_client(d, user));
     }
     if (keys.n)
         name_clients(d, PROBLEM_KEY_RETIRED, &keys, "client keys no longer work, because their secret was retired")
@@ -257,7 +271,8 @@ void keys_status(struct meta_server *s, struct meta_status *d)
                                    renew[0]);
     if (old.n)
         name_clients(d, PROBLEM_KEY_ROTATING, &old, "the cluster key is being rotated, and these clients still depend on the old secret")
-            ->cure = "run `tercet key rotate`, which says how to renew their keys; do not delete the old secret before that";
+            ->cure = "run `tercet key rotate`, which says how to renew their keys, or `tercet key rotate --ssh=ssh` if the keys are named "
+                     "after their hosts; do not delete the old secret before that";
     else if (s->keys->secrets.n > 1)
         name_clients(d, PROBLEM_KEY_ROTATING, &old, "the rotation of the cluster key is not finished, so the old secret is still valid");
     d->cluster_key = (struct status_cluster_key){.present = true, .secret = current(s), .rotating = s->keys->secrets.n > 1,

@@ -282,12 +282,22 @@ bool quota_item(struct meta_server *s, uint64_t after, struct usage_item *ret)
     return true;
 }
 
+/* The option of `tercet quota set` for the limit that is in the way. A soft limit is the one in force once its grace period has ended. */
+static const char *limit_to_raise(const struct fsm_quota *q, bool bytes_full, bool files_full)
+{
+    if (bytes_full)
+        return q->bytes_now == q->limits.bytes ? "--bytes=SIZE" : "--soft=SIZE";
+    if (files_full)
+        return q->files_now == q->limits.files ? "--files=COUNT" : "--soft-files=COUNT";
+    return q->limits.bytes_since ? "--soft=SIZE" : "--soft-files=COUNT";
+}
+
 static void quota_problem(struct meta_server *s, struct meta_status *d, const struct fsm_quota *q)
 {
     uint64_t since = q->limits.bytes_since && q->limits.files_since ? MIN(q->limits.bytes_since, q->limits.files_since)
                                                                     : MAX(q->limits.bytes_since, q->limits.files_since);
-    bool full = (q->bytes_now && q->used.bytes + q->deleted >= q->bytes_now) ||
-                (q->files_now && q->used.files + q->used.dirs >= q->files_now);
+    const bool bytes_full = q->bytes_now && q->used.bytes + q->deleted >= q->bytes_now;
+    const bool files_full = q->files_now && q->used.files + q->used.dirs >= q->files_now, full = bytes_full || files_full;
     char path[PATH_ROOM], *quoted;
     struct status_problem *p;
     bool has_path;
@@ -300,6 +310,9 @@ static void quota_problem(struct meta_server *s, struct meta_status *d, const st
     quoted = text_quote(path, strlen(path));
     p = problem_add(d, full ? PROBLEM_QUOTA_FULL : PROBLEM_QUOTA_SOFT, 0, full ? "the quota of %s is full" : "%s is over its soft limit",
                     quoted);
+    p->cure = status_format(&d->pool, "delete files in that directory, or raise the limit with `tercet quota set %s%s %s`%s",
+                            has_path ? "MOUNT" : "DIR", has_path ? quoted : "", limit_to_raise(q, bytes_full, files_full),
+                            full ? "" : "; a soft limit is enforced once it has been exceeded for 7 days");
     p->subject.name = has_path ? status_format(&d->pool, "%s", path) : NULL;
     STATUS_SET(p, since, since / NS_PER_S);
     STATUS_SET(p, full, full);

@@ -55,8 +55,9 @@ static void add_problems(struct meta_status *d, const struct status_mirror *m, c
                         m->copied ? "mirror %s of %s is %s behind, and its snapshot holds the space of everything deleted since"
                                   : "mirror %s of %s has no complete copy yet, %s after it was added",
                         name, dir, mirror_lag_text(m->lag_s, lag));
-        p->cure = status_format(&d->pool, "run `tercet mirror status` on the host that sends it. If that host is gone, add the mirror on "
-                                "another one, or delete the snapshots named " MIRROR_SNAPSHOT_PREFIX "%s.*", name);
+        p->cure = status_format(&d->pool, "on the host that sends it, check `tercet mirror status %s`, and run `tercet mirror run %s`. If "
+                                "that host is gone, add the mirror on another one, or delete the snapshots named " MIRROR_SNAPSHOT_PREFIX
+                                "%s.*", name, name, name);
         p->subject.name = name;
     }
 }
