@@ -7,7 +7,7 @@
 #include "admin/class_needs.h"
 #include "admin/leader.h"
 
-#define NEWCOMER_MS 2500 /* how long an empty replacement node needs to contact a new leader */
+#define NEWCOMER_MS 5000 /* how long an empty replacement node needs to notice a new disk, restart and contact the leader */
 
 /* ---- messages ---- */
 
@@ -145,12 +145,19 @@ static const uint32_t admin_of[] = {
     [NODE_REMOVE] = STORE_REMOVE, [NODE_MAINTENANCE] = STORE_MAINTENANCE, [NODE_MAINTENANCE_STOP] = STORE_IN,
 };
 
+/* The disk may have been mounted just now, while the daemon still runs in the directory below it. */
+static bool newcomer_may_come(int status)
+{
+    return status == -TC_E_AGAIN || status == -TC_E_BACKPRESSURE || status == -TC_E_XDEV;
+}
+
 /* Each of these requests sets a state, so sending it twice does no harm. */
 static struct node_admin_result say(struct fiber *f, struct tool_members *m, const struct leader_search *search, enum node_action verb,
                                     const struct node_admin_req *body)
 {
     const uint32_t node = body->node;
     const struct leader_request req = {.type = MSG_NODE_ADMIN, .body = body, .search = *search,
+                                       .transient = verb == NODE_REPLACE ? newcomer_may_come : NULL,
                                        .transient_ms = verb == NODE_REPLACE ? NEWCOMER_MS : 0};
     struct leader_reply reply;
     int err = leader_ask(f, m, &req, &reply);

@@ -8,10 +8,12 @@
  * the node returns to the old path.
  */
 #include <inttypes.h>
+#include <sys/stat.h>
 
 #include "admin/leader.h"
 #include "admin/node_admin.h"
 #include "cli/setup/setup.h"
+#include "common/base/text.h"
 #include "common/config/config_value.h"
 #include "storage/server/disk_info.h"
 
@@ -70,6 +72,15 @@ static bool is_being_rebuilt(const struct swap *w)
     return false;
 }
 
+static bool is_on_old_disk(const struct swap *w)
+{
+    struct stat old, new;
+
+    if (!w->moves || setup_on_system_disk(w->dir)) /* That has a check and an option of its own. */
+        return false;
+    return stat(w->node->data, &old) == 0 && stat(w->dir, &new) == 0 && old.st_dev == new.st_dev;
+}
+
 static int check_disk(const struct swap *w)
 {
     const struct cli *cli = w->s->cli;
@@ -77,9 +88,16 @@ static int check_disk(const struct swap *w)
     const int r = identity_peek(vfs_posix(), w->dir, &id);
 
     for (const struct config_node *x = w->config->storages; x < w->config->storages + w->config->n_storages; x++) {
-        if (x != w->node && setup_endpoint_here(x->endpoint) && is_new_dir(w, x->data))
-            return cli_fail(cli, FAIL_REFUSED, "%s is the data directory of storage node %" PRIu32 UNCHANGED, cli_quote(w->dir), x->id);
+        char real[PATH_MAX];
+        const char *data = setup_endpoint_here(x->endpoint) && realpath(x->data, real) ? real : NULL;
+
+        if (data && (x != w->node || w->moves) && path_is_within(w->dir, data))
+            return cli_fail(cli, FAIL_REFUSED, "%s is %sthe data directory of storage node %" PRIu32 UNCHANGED, cli_quote(w->dir),
+                            strcmp(w->dir, data) == 0 ? "" : "inside ", x->id);
     }
+    if (is_on_old_disk(w))
+        return cli_fail(cli, FAIL_REFUSED, "%s is on the same filesystem as %s" UNCHANGED ". Check that the new disk is mounted",
+                        cli_quote(w->dir), cli_quote(w->node->data));
     if (r < 0 || id.start > 0)
         return setup_disk_check(w->s, w->dir);
     /* The directory has only the files of a daemon that has been waiting in it. */
