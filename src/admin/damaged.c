@@ -113,8 +113,7 @@ static void on_unreadable(void *arg, uint64_t offset, enum block_fate fate, uint
     f->size = MAX(f->size, offset + r.length);
     if (r.unconfirmed)
         STATUS_SET(&r, hole, fate == FATE_UNCONFIRMED_HOLE);
-    if (r.unconfirmed || r.lost)
-        STATUS_SET(&r, of_inode, ino);
+    STATUS_SET(&r, of_inode, ino);
     *(r.lost ? &f->lost_bytes : r.unconfirmed ? &f->unconfirmed_bytes : &f->unavailable_bytes) += r.length;
     if (last && last->offset + last->length == offset && last->lost == r.lost && last->hole == r.hole && last->of_inode == r.of_inode &&
         last->striped == r.striped)

@@ -12,7 +12,7 @@
 #define DAMAGED_FILES_MAX 10000u
 #define DAMAGED_RANGES_MAX 1000u /* of one file */
 
-/* The flags stand for enum block_fate, and a range without any is unavailable. The chunks of `of_inode` store any other. */
+/* The flags stand for enum block_fate, and a range without any is unavailable. The chunks of `of_inode` store it. */
 #define DAMAGED_RANGE(F) \
     F(ALWAYS, u64, offset) F(ALWAYS, u64, length) F(ALWAYS, flag, lost) F(ALWAYS, flag, unconfirmed) F(OPTIONAL, flag, hole) \
     F(OPTIONAL, u64, of_inode) F(OPTIONAL, flag, striped) /* It is lost because its stripe is. */

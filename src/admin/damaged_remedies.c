@@ -21,7 +21,7 @@ static int offer(struct storage_query *q, struct chunk_id chunk, bool striped, s
                                         .pool = &q->connections};
         struct rpc_answer answer = {0};
 
-        if (nodes[i]->state == STORE_REPLACED)
+        if (nodes[i]->state == STORE_REPLACED || storage_query_is_down(q, body.store)) /* That is repaired from the others later. */
             continue;
         storage_query_send(q, (const char *const *)&nodes[i]->endpoint, 1, &req, &answer);
         striped = striped && answer.status < 0;
@@ -37,7 +37,8 @@ int damaged_supply(struct damaged *d, const struct damaged_file *file, damaged_c
     int status = 0;
 
     STATUS_FOREACH(r, file->ranges) {
-        for (uint64_t at = r->offset - r->offset % DATA_CHUNK_BYTES; r->lost && at < r->offset + r->length; at += DATA_CHUNK_BYTES) {
+        for (uint64_t at = r->offset - r->offset % DATA_CHUNK_BYTES; !r->unconfirmed && at < r->offset + r->length;
+             at += DATA_CHUNK_BYTES) {
             struct buf *bytes;
             int err;
 

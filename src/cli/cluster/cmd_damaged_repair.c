@@ -31,7 +31,10 @@ static int read_copy(void *arg, uint64_t offset, uint8_t *bytes, size_t len)
     return 0;
 }
 
-/* Several files can have one path, such as a file and its previous versions. */
+/*
+ * Several files can have one path, such as a file and its previous versions. A range that only a silent node may have counts as lost,
+ * because that node may never return.
+ */
 static uint64_t lost_at(const struct damage_report *report, const char *path, uint64_t *ret_unreadable)
 {
     uint64_t lost = 0;
@@ -40,7 +43,7 @@ static uint64_t lost_at(const struct damage_report *report, const char *path, ui
     STATUS_FOREACH(f, report->files) {
         if (strcmp(f->path, path) != 0)
             continue;
-        lost += f->lost_bytes;
+        lost += f->lost_bytes + f->unavailable_bytes;
         *ret_unreadable += f->lost_bytes + f->unconfirmed_bytes + f->unavailable_bytes;
     }
     return lost;
@@ -51,7 +54,7 @@ static int supply(struct context *c, struct damaged *d, const char *path, struct
     uint64_t unreadable;
 
     if (!lost_at(&d->report, path, &unreadable))
-        return cli_fail(c->cli, FAIL_NOT_FOUND, unreadable ? "%s has no range that is known to be lost; see `tercet damaged`"
+        return cli_fail(c->cli, FAIL_NOT_FOUND, unreadable ? "%s has only unconfirmed ranges, which need `tercet damaged accept`"
                         : "%s has no lost range; give a path as `tercet damaged` prints it, without the mount point", cli_quote(path));
     STATUS_FOREACH(f, d->report.files) {
         const int r = strcmp(f->path, path) == 0 ? damaged_supply(d, f, read_copy, copy) : 0;
@@ -61,6 +64,18 @@ static int supply(struct context *c, struct damaged *d, const char *path, struct
         *ret_refusal = *ret_refusal ? *ret_refusal : r;
     }
     return 0;
+}
+
+/* A list may leave out a silent node. It proves the repair if it is based on all the nodes that had reported the damage. */
+static bool confirms(const struct damage_report *before, const struct damage_report *after)
+{
+    size_t known = 0;
+
+    STATUS_FOREACH(node, after->unanswered_nodes) {
+        STATUS_FOREACH(earlier, before->unanswered_nodes)
+            known += *earlier == *node;
+    }
+    return !after->truncated && !after->nodes_with_gaps.n && known == after->unanswered_nodes.n;
 }
 
 static int conclude(struct context *c, const struct damaged *before, const struct damaged *after, int refusal)
@@ -81,7 +96,7 @@ static int conclude(struct context *c, const struct damaged *before, const struc
         return cli_fail(c->cli, FAIL_INCOMPLETE, "%s of %s is still unreadable, and %s was repaired. The copy differs from what was "
                         "stored, the checksums are lost too, or a storage class cannot write now; see `tercet damaged`",
                         format_bytes(left, rest), cli_quote(path), done);
-    if (!after->report.complete)
+    if (!confirms(&before->report, &after->report))
         return cli_fail(c->cli, FAIL_INCOMPLETE, "the repair cannot be confirmed, because the list of `tercet damaged` is incomplete");
     if (c->json)
         json_print(json_pack("{s:o, s:I}", "path", json_name(path), "repaired_bytes", (json_int_t)was));
