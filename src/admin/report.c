@@ -252,7 +252,7 @@ void report_conclude_servers(struct report *r)
     finish(r, false);
 }
 
-/* A leader that doubts its history takes no heartbeats, so what it says about the storage nodes means nothing. */
+/* A leader that doubts its history or has only part of a dump takes no heartbeats, so what it says about the cluster means nothing. */
 void report_conclude(struct report *r)
 {
     r->leader = tool_leader(&r->s);
@@ -264,9 +264,9 @@ void report_conclude(struct report *r)
     else if (r->leader->has.history)
         problem_add(r, PROBLEM_METADATA_UNVERIFIED, 0, "the metadata servers have restarted, and are waiting to compare their metadata "
                     "with the storage nodes");
-    else if (r->leader->present)
+    else if (r->leader->present && !r->leader->loading)
         check_cluster(r);
-    finish(r, !r->leader->has.history);
+    finish(r, !r->leader->has.history && !r->leader->loading);
 }
 
 /* ---- JSON ---- */

@@ -95,11 +95,11 @@ static bool on_one_host(const struct meta_status *leader, const struct status_pr
     return x && y && endpoint_same_host(x, y);
 }
 
-/* The daemons of a host share its key file and its clock. */
-static const struct status_problem *first_on_host(const struct search *s, const struct status_problem *p, enum problem_code other)
+/* The daemons of a host share its key file and its clock. Returns the first other problem with @code there. */
+static const struct status_problem *first_on_host(const struct search *s, const struct status_problem *p, enum problem_code code)
 {
-    for (const struct status_problem *c = s->first; c < p; c++) {
-        if ((c->code == p->code || c->code == other) && on_one_host(s->r->leader, c, p))
+    for (const struct status_problem *c = s->first; c < (code == p->code ? p : s->end); c++) {
+        if (c->code == code && on_one_host(s->r->leader, c, p))
             return c;
     }
     return NULL;
@@ -142,6 +142,18 @@ static const struct status_problem *first_with_link(const struct search *s, cons
 {
     for (const struct status_problem *c = s->first; c < p; c++) {
         if (c->code == PROBLEM_NODE_LINK_DOWN && c->subject.id == p->node && c->node == p->subject.id)
+            return c;
+    }
+    return NULL;
+}
+
+/* Only one of the nodes at an address can be up. */
+static const struct status_problem *shared_address(const struct search *s, const struct status_node *n)
+{
+    for (const struct status_problem *c = s->first; c < s->end; c++) {
+        const char *endpoint = c->code == PROBLEM_NODE_SAME_ADDRESS ? endpoint_of(s->r->leader, c) : NULL;
+
+        if (endpoint && strcmp(endpoint, n->endpoint) == 0)
             return c;
     }
     return NULL;
@@ -197,8 +209,10 @@ static const struct status_problem *direct_cause(const struct search *s, const s
 
     if (p->code == PROBLEM_AT_RISK)
         return cause_of_risk(s, p);
-    if (p->code == PROBLEM_SERVER_KEY_FILE || p->code == PROBLEM_NODE_KEY_FILE)
-        return first_on_host(s, p, p->code == PROBLEM_NODE_KEY_FILE ? PROBLEM_SERVER_KEY_FILE : PROBLEM_NODE_KEY_FILE);
+    if (p->code == PROBLEM_SERVER_KEY_FILE || p->code == PROBLEM_NODE_KEY_FILE) {
+        c = first_on_host(s, p, PROBLEM_SERVER_KEY_FILE);
+        return c ? c : first_on_host(s, p, p->code);
+    }
     if (p->code == PROBLEM_CLUSTER_FULL)
         return cause_of_fill(s, p);
     if (p->code == PROBLEM_CLOCK_OFFSET)
@@ -223,7 +237,10 @@ static const struct status_problem *direct_cause(const struct search *s, const s
         return find(s, p, CODES(NODE_FAILURES), NULL);
     for (const struct rule *rule = rules; rule < rules + ARRAY_SIZE(rules) && !c; rule++)
         c = rule->effect == p->code ? find(s, p, rule->causes, rule->same_subject ? &p->subject : NULL) : NULL;
-    return c || p->code != PROBLEM_NODE_DOWN ? c : first_on_silent_machine(s, p);
+    if (c || p->code != PROBLEM_NODE_DOWN)
+        return c;
+    c = n ? shared_address(s, n) : NULL;
+    return c ? c : first_on_silent_machine(s, p);
 }
 
 void report_find_causes(struct report *r)
