@@ -91,8 +91,9 @@ static int choose_mount(const struct cli *cli, struct mount_cluster *ret)
     while (other < n && mount_servers_overlap(all[0].servers, all[other].servers))
         other++;
     if (n == 0)
-        status = cli_fail(cli, FAIL_NO_CLUSTER, "cannot find a cluster: %s does not exist, and no Tercet filesystem is mounted or listed "
-                          "in /etc/fstab; use --config=FILE or --servers=HOST,...", cli->config_path);
+        status = cli_fail(cli, FAIL_NO_CLUSTER, "cannot find a cluster: %s %s, and no Tercet filesystem is mounted or listed in "
+                          "/etc/fstab; use --config=FILE or --servers=HOST,...", cli->config_path,
+                          access(cli->config_path, F_OK) < 0 && errno == EACCES ? "is not accessible to this user" : "does not exist");
     else if (other == n)
         *ret = all[0];
     else if (mount_cluster_of_path(".", ret) != 0 || !ret->servers[0])
