@@ -11,6 +11,7 @@ import os
 import sys
 
 import suite
+from advice import cures
 from cluster import sh, wait_until
 from drill import MOUNT, Drill, python
 
@@ -127,9 +128,13 @@ def rolled_back(d):
     m1.sh('tercet recover --yes-i-lose-data', 1)  # The other two still run.
 
     heading = 'If the system disks were rolled back'
-    d.guide(PAGE, heading, blocks=[0])
-    wait_until('the plan', lambda: 'The recovery will' in m1.attempt('tercet recover')[1], 60, 0.3)
-    d.guide(PAGE, heading, blocks=[1])
+
+    def follow(advice):
+        advice.says('stop all metadata servers but one')
+        d.guide(PAGE, heading, blocks=[0])
+        wait_until('the plan', lambda: 'The recovery will' in m1.attempt(advice.command())[1], 60, 0.3)
+        d.guide(PAGE, heading, blocks=[1])
+    cures('metadata_outdated', m1, follow)
     for n in '2', '3':
         d.guide(PAGE, heading, blocks=[2], replace={'m2': 'm' + n, '2': n})
     d.wait_healthy('m1')

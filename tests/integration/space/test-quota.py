@@ -10,6 +10,7 @@ show the quota. A quota also applies to mounts that were writing before it was s
 """
 import errno, json, mmap, os, sys, threading, time
 import suite
+from advice import Advice, cures
 from cluster import Cluster, Mount, need_fuse, skip, wait_until
 from released import released_build
 from typing import Any, Callable
@@ -250,7 +251,13 @@ def old_mount(c: Cluster, new: Mount) -> None:
     with open(old.path + '/q/old', 'rb') as f:
         assert f.read() == b'old'
     os.unlink(old.path + '/q/old')
-    wait_until('it is named', lambda: any('older version' in p['what'] for p in c.problems()), 20, 0.3)
+
+    def upgrade(advice: Advice) -> None:
+        advice.says('upgrade the client')
+        old.umount()
+        old.args = Mount(c, old.path).args
+        write(old.mount().path + '/q/g', b'x')
+    assert 'older version' in cures('client_old_version', c, upgrade).what
     old.umount()
     print('ok: a mount of the released version')
 
