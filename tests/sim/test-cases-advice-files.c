@@ -33,7 +33,7 @@ START_TEST(a_writer_dies)
     client_kill(&scene.c->clients[1]);
     allow_entries(0);
     FOLLOW(FILES_UNCLEAN, "no action is needed")
-        run_ms(60 * MINUTE_MS);
+        run_ms(HOUR_NS / NS_PER_MS);
 }
 END_TEST
 
