@@ -285,14 +285,14 @@ def check_syncs():
                 complain('syncs', f'{path}:{code.count(chr(10), 0, m.start()) + 1}', 'by-passes vfs_sync()')
 
 
-def check_docs():
-    """The pages: line lengths, and links that lead somewhere."""
-    out = subprocess.run([sys.executable, 'tests/lint/docs.py'], capture_output=True, text=True)
+def check_with(check, script):
+    """Runs a script that prints one complaint per line."""
+    out = subprocess.run([sys.executable, script], capture_output=True, text=True)
     for line in out.stdout.split('\n'):
         if line:
-            complain('docs', *line.split(': ', 1))
+            complain(check, *line.split(': ', 1))
     if out.stderr:
-        complain('docs', 'tests/lint/docs.py', out.stderr.split('\n')[-2])
+        complain(check, script, out.stderr.split('\n')[-2])
 
 
 def main():
@@ -314,8 +314,9 @@ def main():
     check_raft_symbols()
     check_spelling()
     check_syncs()
-    check_docs()
-    checks = ['layers', 'determinism', 'form', 'banned calls', 'symbols of the Raft library', 'spelling', 'syncs', 'docs']
+    check_with('docs', 'tests/lint/docs.py')
+    check_with('advice', 'tests/lint/advice.py')
+    checks = ['layers', 'determinism', 'form', 'banned calls', 'symbols of the Raft library', 'spelling', 'syncs', 'docs', 'advice']
     for n, check in enumerate(checks, 1):
         bad = problems.get(check, [])
         skipped = check == 'spelling' and not shutil.which('codespell')
