@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Follows the advice for a metadata server whose disk is frozen or whose database is corrupt, and for disks that are half full."""
+import contextlib
 import glob
 import json
 import os
@@ -51,29 +52,34 @@ def frozen(c, path):
         c.wait_healthy()
 
 
+def scrub_finds_corruption(c, options):
+    """A compaction may discard the corrupt bytes, or find them first. In the latter case, the scrub must still show the quarantine."""
+    c.tercet('meta', 'checkpoint')
+    for table in glob.glob(c.disk + '/kv-*/*.sst'):
+        with contextlib.suppress(FileNotFoundError), open(table, 'r+b') as f:
+            os.pwrite(f.fileno(), b'XXXXXXXX', 20)
+    done = c.tercet('scrub', *options, check=False, timeout=180)
+    if not glob.glob(c.disk + '/aside-*'):
+        return False
+    assert done.returncode == 0, done  # No corruption remains.
+    if options:
+        members = json.loads(done.stdout)['members']
+        assert [m['aside'] for m in members] == [0, 1, 0], members
+        found = [m['found'] for m in members] == [0, 1, 0]
+    else:
+        assert '`tercet clean member 2`' in done.stdout, done.stdout
+        found = 'metadata server 2: idle; 1 corrupt file found' in done.stdout
+    c.wait_healthy()
+    cures('server_quarantine', c, subject=2)
+    assert not glob.glob(c.disk + '/aside-*')
+    return found
+
+
 @suite.case
 def corrupt_database(c, path):
     write(path + '/file', 'kept')
     for options in [], ['--json']:
-        def scrub(options=options):
-            c.tercet('meta', 'checkpoint')
-            for table in glob.glob(c.disk + '/kv-*/*.sst'):
-                with open(table, 'r+b') as f:
-                    os.pwrite(f.fileno(), b'XXXXXXXX', 20)
-            done = c.tercet('scrub', *options, check=False, timeout=180)
-            return (c.daemons['meta-2'].said('the database (kv) is corrupt') or done.returncode) and done  # A compaction can discard it.
-        done = wait_until('the corruption', scrub, 120)
-        assert done.returncode == 0, done  # No corruption remains.
-        if options:
-            assert [m['found'] for m in json.loads(done.stdout)['members']] == [0, 1, 0], done.stdout
-        else:
-            assert 'metadata server 2: idle; 1 corrupt file found' in done.stdout, done.stdout
-        c.wait_healthy()
-        cures('server_quarantine', c, subject=2)
-        assert not glob.glob(c.disk + '/aside-*')
-        c.daemons['meta-2'].stop()
-        c.daemons['meta-2'].start()
-        c.wait_healthy()
+        assert any(scrub_finds_corruption(c, options) for _ in range(10)), 'the scrub never counted the corruption'
     assert read(c.mount('second').path + '/file') == 'kept'
 
 
