@@ -22,7 +22,7 @@ import shlex
 import subprocess
 import sys
 
-from cluster import LET_GO, need_fuse, read, sh, skip, wait_until, write
+from cluster import LET_GO, is_ongoing, need_fuse, read, sh, skip, wait_until, write
 from machines import ENDS, PATH, Lan, Machine, WithSsh
 
 GUIDE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'docs', 'guide')
@@ -382,9 +382,13 @@ class Drill(WithSsh, Lan):
         return wait_until('a leader', ask, 60)
 
     def wait_healthy(self, name):
-        """Until `tercet status` on that host exits with 0."""
+        """Until `tercet status` on that host shows no unfinished work, and warns at most of the past."""
+        def healthy():
+            output = self[name].attempt('tercet status --json 2>/dev/null')[1]
+            problems = json.loads(output).get('problems') if output.startswith('{') else None
+            return problems is not None and not any(map(is_ongoing, problems))
         try:
-            wait_until('a healthy cluster', lambda: self[name].attempt('tercet status')[0] == 0, 120, 0.5)
+            wait_until('a healthy cluster', healthy, 120, 0.5)
         except TimeoutError:
             print(self[name].attempt('tercet status')[1], file=sys.stderr)
             raise

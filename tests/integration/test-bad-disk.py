@@ -11,7 +11,7 @@ order, its groups go to the others, the operator is told, nobody who uses the mo
 """
 import hashlib, json, os, random, sys, time
 import suite
-from cluster import Writer, need_fuse, wait_until
+from cluster import Writer, is_ongoing, need_fuse, wait_until
 from powerfs import DiskCluster
 
 suite.declare('heavy', subject='disks')
@@ -66,7 +66,7 @@ def anew(c, i):
         if what != 'lock' and '.old' not in what:       # powerfs moves nothing between disks
             os.rename('%s/%s' % (old, what), '%s/%s.old%d' % (old, what, time.monotonic_ns()))
     c.daemons[name].start()
-    wait_until('whole again', lambda: not [p for p in c.problems() if p.get('severity') != 'info'] and c.node(i)['pgs'], 120, 0.2)
+    wait_until('whole again', lambda: not any(map(is_ongoing, c.problems())) and c.node(i)['pgs'], 120, 0.2)
 
 
 def data(c, m, rnd):

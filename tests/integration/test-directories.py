@@ -4,7 +4,7 @@
 removed. None of them takes part, each ends and says why, and nothing changes for the store that is in its place."""
 import glob, json, os, shutil, sys
 import suite
-from cluster import Cluster, Daemon, free_ports, need_fuse, program, wait_until
+from cluster import Cluster, Daemon, free_ports, is_ongoing, need_fuse, program, wait_until
 
 suite.declare('heavy', subject='disks')
 
@@ -119,8 +119,11 @@ def main():
 
         c.daemons['storage-1'].kill()   # the copy lacks what the first one was given since: it comes as a newcomer
         twin.start()
+        wait_until('it waits', lambda: [p for p in c.problems() if 'tercet node replace 1' in p['cure'] and p['code'] != 'node_down'], 60)
+        assert node(c, 1)['endpoint'] == place, node(c, 1)
+        c.tercet('node', 'replace', '1')  # It has another address, so it needs confirmation.
         wait_until('a newcomer', lambda: node(c, 1)['state'] == 'up' and node(c, 1)['endpoint'] != place, 60)
-        wait_until('filled', lambda: not [p for p in c.problems() if p['severity'] != 'info'], 60, 0.2)
+        wait_until('filled', lambda: not any(map(is_ongoing, c.problems())), 60, 0.2)
         c.daemons['storage-3'].kill()
         m.umount()
         m.mount()

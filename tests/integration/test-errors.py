@@ -3,7 +3,7 @@
 """Mistakes give one clear line and a non-zero exit, and harm nothing; status names cause and cure."""
 import contextlib, os, re, shutil, signal, subprocess, sys, time
 import suite
-from cluster import BUILD, Cluster, have_root, need_fuse, program, wait_until
+from cluster import BUILD, Cluster, have_root, is_ongoing, need_fuse, program, wait_until
 
 suite.declare(subject='commands')
 
@@ -129,7 +129,7 @@ def unclean(c, other):
     assert open(other.path + '/torn').read() == 'x' * 100000   # waits until the dead session has expired
     has_problem(c, 'unclean')
     c.daemons['storage-2'].start()
-    wait_until('mended', lambda: not [p for p in c.problems() if p['severity'] != 'info'], 60, 0.3)
+    wait_until('mended', lambda: not any(map(is_ongoing, c.problems())), 60, 0.3)
 
 
 @suite.case

@@ -3,7 +3,7 @@
 """The mount helper: servers of which only some are there, a directory as root, read-only, one clear line else."""
 import contextlib, os, shutil, signal, struct, subprocess, sys
 import suite
-from cluster import Cluster, need_fuse, program, wait_until
+from cluster import Cluster, is_ongoing, need_fuse, program, wait_until
 
 suite.declare('ram', subject='mounts')
 
@@ -77,7 +77,7 @@ def main():
             open('%s/%d' % (x, i), 'w').close()
             c.daemons['meta-%d' % (i + 1)].start()
             umount(x)
-            wait_until('all members', lambda: not [p for p in c.problems() if p['severity'] != 'info'], 30, 0.2)
+            wait_until('all members', lambda: not any(map(is_ongoing, c.problems())), 30, 0.2)
 
         helper(c, ','.join(servers) + ':/dir', x, 'ro')
         assert sorted(os.listdir(x)) == ['0', '1', '2', 'sub']

@@ -12,7 +12,7 @@ go on, or a disk was emptied and was being filled, or all were killed first and 
 """
 import argparse, os, random, shutil, sys, threading, time
 import suite
-from cluster import need_fuse, wait_until
+from cluster import is_ongoing, need_fuse, wait_until
 from history import Wrong, crew
 from powerfs import DiskCluster
 
@@ -48,7 +48,7 @@ class PowerCluster(DiskCluster):
                 raise Wrong('%s: %s' % (name, bad[0].strip()))
 
     def healthy(self):
-        wait_until('healthy status', lambda: not [p for p in self.problems() if p.get('severity') != 'info'], PATIENCE, 0.2)
+        wait_until('healthy status', lambda: not any(map(is_ongoing, self.problems())), PATIENCE, 0.2)
 
 
 class Watch:

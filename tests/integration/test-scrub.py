@@ -4,7 +4,7 @@
 counted; a store whose index or journal is damaged puts its files aside and is filled again."""
 import glob, hashlib, json, os, random, sys, time
 import suite
-from cluster import Cluster, need_fuse, wait_until
+from cluster import Cluster, is_ongoing, need_fuse, wait_until
 
 suite.declare(subject='disks')
 
@@ -156,7 +156,7 @@ def damaged_store(c, m, tree, rnd, what):
     d.start()
     wait_until('files put aside', lambda: scrub_counts(c, 1)['aside'] > before, 60, 0.2)
     tree.check()
-    wait_until('filled again', lambda: not [p for p in c.problems() if p['severity'] != 'info'], 90, 0.3)
+    wait_until('filled again', lambda: not any(map(is_ongoing, c.problems())), 90, 0.3)
     assert d.alive()
     assert [p for p in c.problems() if 'quarantined' in p['what'] and 'node 1' in p['what']], c.problems()
     c.daemons['storage-2'].stop()

@@ -8,7 +8,7 @@ import os
 import random
 
 import suite
-from cluster import Cluster, need_fuse, wait_until
+from cluster import Cluster, is_ongoing, need_fuse, wait_until
 
 suite.declare()
 
@@ -91,7 +91,7 @@ def corrupt_tables(c, *victims):
 
 
 def wait_restored(c, ids):
-    wait_until('the repair', lambda: not [p for p in c.problems() if p['severity'] != 'info'], 120, 0.5)
+    wait_until('the repair', lambda: not any(map(is_ongoing, c.problems())), 120, 0.5)
     assert {node: n['store'] for node, n in nodes(c).items()} == ids
 
 
