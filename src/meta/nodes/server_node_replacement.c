@@ -292,7 +292,8 @@ static void cure_text(const struct newcomer *c, char out[TEXT_MAX])
                  "data, and may need it.", (unsigned long long)c->lacking, c->kinds);
     else if (c->wait == STORE_WAIT_REBUILD)
         snprintf(meanwhile, sizeof meanwhile, " It is rebuilt after rebuild_after_ms, unless a node is in maintenance.");
-    snprintf(out, TEXT_MAX, "%s.%s %s%s run `tercet node replace %u`", first_check(c), meanwhile, when, first, c->node);
+    snprintf(out, TEXT_MAX, "%s.%s %s%s run `tercet node replace %u`%s", first_check(c), meanwhile, when, first, c->node,
+             c->lacking ? ", and then `tercet damaged` to list any files that have lost data" : "");
 }
 
 static void refuse(struct meta_server *s, const struct request *q, uint32_t wait, const char *why)
