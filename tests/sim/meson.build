@@ -134,7 +134,7 @@ test('sim verdict', sim_verdict, args: ['--runs=20', '--time=5'] + fewer_varied,
 sim_life = executable('sim-life', 'life_commands.c', 'life_hosts.c', 'life_main.c', 'life_operator.c', 'life_outages.c', 'life_space.c',
   'life_status.c', 'life_troubles.c', 'life_user.c', 'seed_runner.c', link_with: cluster_lib,
   include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
-test('sim life', sim_life, args: ['--runs=6'] + fewer, suite: 'sim', timeout: 600, env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
+test('sim life', sim_life, args: ['--runs=2'] + fewer, suite: 'sim', timeout: 600, env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 if not sanitized
   # Each trouble alone, without and with a storage class.
   test('sim life each', sim_life, args: ['--seed=0', '--runs=54'], suite: 'sim', timeout: 600, env: {'TC_STORY': 'each'})

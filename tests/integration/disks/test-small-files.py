@@ -137,7 +137,7 @@ def damage_each(c, name, table, *tops, absent=()):
             damage(path)
             if outcome == WAITS:
                 daemon.start()
-                wait_until('the standby', lambda: any('keep its files' in p.get('cure', '') for p in c.problems()), 60)
+                wait_until('the standby', lambda: any('Keep the old disk' in p.get('cure', '') for p in c.problems()), 60)
                 daemon.stop()
                 shutil.copy(c.dir + '/intact', path)
             c.start_voter(name)
@@ -178,7 +178,7 @@ def outdated_copy(c):
     for _ in range(2):
         node.start()
         wait_until('the standby', lambda: node.said('waiting to be admitted'), 60)
-        assert any('outdated' in p['what'] and 'keep its files' in p['cure'] for p in c.problems()), c.problems()
+        assert any('outdated' in p['what'] and 'Keep the old disk' in p['cure'] for p in c.problems()), c.problems()
         assert glob.glob(top + '/data/0?/*') and not glob.glob(top + '/damaged*')
         node.stop()
     os.rename(top, top + '.old')
