@@ -177,6 +177,31 @@ static bool check_disk(const struct advice *a)
     return true;
 }
 
+static bool free_server_disks(const struct advice *a)
+{
+    bool any = false;
+
+    for (unsigned i = 0; i < a->l->c->n_members && says(a, "free up space on those disks"); i++) {
+        if (!a->l->meta_disks[i].other_data)
+            continue;
+        a->l->meta_disks[i].other_data = false;
+        sim_disk_others(sim_node_disk(a->l->c->members[i].node), false);
+        any = true;
+    }
+    return any;
+}
+
+static bool end_removed_node(const struct advice *a)
+{
+    if (!a->node || !says(a, "To add it again, mount a new disk at "))
+        return false;
+    if (a->first && says(a, "run `systemctl disable --now tercet-storage@"))
+        life_stop_node(a->node);
+    else
+        life_swap_disk(a->l, a->node);
+    return true;
+}
+
 static bool replace_disk(const struct advice *a)
 {
     struct life_story *l = a->l;
@@ -284,8 +309,9 @@ static bool make_space(const struct advice *a)
 
 static bool act(struct life_story *l, const json_t *problem)
 {
-    static bool (*const steps[])(const struct advice *a) = {stop_duplicate, check_disk, check_daemon, check_network, replace_disk,
-                                                            install_key,    set_clock,  run_command,  make_space};
+    static bool (*const steps[])(const struct advice *a) = {stop_duplicate, end_removed_node, check_disk,  free_server_disks,
+                                                            check_daemon,   check_network,    replace_disk, install_key,
+                                                            set_clock,      run_command,      make_space};
     const json_t *subject = json_object_get(problem, "subject");
     const char *kind = json_text(subject, "kind", "");
     const uint64_t id = json_u64(subject, "id", 0);
