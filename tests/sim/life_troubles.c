@@ -286,7 +286,7 @@ static const struct trouble {
     {"a metadata server stops", server_stops, .codes = {CODE(SERVER_DOWN), CODE(AT_RISK)}},
     {"a machine stops", machine_stops, .codes = {CODE(SERVER_DOWN), CODE(NODE_DOWN)}},
     {"a second daemon has a node's ID", id_is_duplicated, .codes = {CODE(NODE_DUPLICATE)}},
-    {"a key file is overwritten", key_is_overwritten, .codes = {CODE(NODE_KEY_FILE), CODE(SERVER_KEY_FILE)}},
+    {"a key file is overwritten", key_is_overwritten, .codes = {CODE(SERVER_KEY_FILE), CODE(NODE_KEY_FILE)}},
     {"a machine boots with a wrong key", wrong_key_at_boot, .codes = {CODE(SERVER_DOWN)}},
     {"a clock is behind", clock_is_behind, .codes = {CODE(CLOCK_OFFSET)}},
     {"a disk dies", disk_dies, .codes = {CODE(NODE_DISK_ERROR)}, .destroys = true},
