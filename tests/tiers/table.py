@@ -7,7 +7,7 @@ from typing import Iterable, NamedTuple
 HERE = Path(__file__).resolve().parent
 TABLE = HERE / 'table.txt'
 QUICK_MINUTES, CI_MINUTES = 14, 55
-SLICES = [f'slice-{n}' for n in range(12)]
+SLICES = [f'slice-{n}' for n in range(13)]
 TIERS = ['quick', 'ci', *SLICES, 'full']
 STEP = 'step: '  # begins the name of a row that is not a test
 QUICK_BUILD, OTHER_BUILD, RUNNER = STEP + 'quick build', STEP + 'rest of the build', STEP + 'runner'
