@@ -130,7 +130,7 @@ def corrupt_manifest(c, ids):
     flip(glob.glob(top + '/kv/MANIFEST-*')[0], 20)
     c.daemons['storage-2'].start()
     waiting = wait_until('the standby in status', lambda: problem(c, 'node_empty', 2), 60, 0.5)
-    assert 'is corrupt' in waiting['what'] and 'keep its files' in waiting['cure'], waiting
+    assert 'is corrupt' in waiting['what'] and 'Keep the old disk and its files' in waiting['cure'], waiting
     assert glob.glob(top + '/kv/*.sst') and not glob.glob(top + '/damaged*')
     c.daemons['storage-3'].start()
     wait_until('the replacement', lambda: c.tercet('node', 'replace', '2', check=False) and nodes(c)[2]['store'] != ids[2], 120, 0.5)
