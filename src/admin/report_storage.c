@@ -281,8 +281,7 @@ static void check_lost(struct report *r)
     if (!lost)
         return;
     if (!r->leader->losses_acknowledged) {
-        problem_add(r, PROBLEM_DATA_LOST, 0, "parts of some files cannot be read, because no replica has them intact or can confirm that "
-                    "it is up to date");
+        problem_add(r, PROBLEM_DATA_LOST, 0, "parts of some files cannot be read, because no replica has them intact");
         return;
     }
     p = problem_add(r, PROBLEM_DATA_LOST, 0, "parts of some files are lost, which an administrator has acknowledged");

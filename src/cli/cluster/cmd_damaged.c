@@ -140,6 +140,11 @@ static int acknowledge(struct context *c, struct damaged *d)
     (void)fflush(stdout);
     if (!d->report.corrupt_chunks)
         return cli_fail(c->cli, FAIL_NOT_FOUND, "no data is known to be lost");
+    STATUS_FOREACH(f, d->report.files) {
+        if (f->unconfirmed_bytes)
+            return cli_fail(c->cli, FAIL_REFUSED, "%s has unconfirmed ranges, which are not lost; run `tercet damaged accept` for it, or "
+                            "delete it, first", cli_quote(f->path));
+    }
     if (!yes)
         return cli_fail(c->cli, FAIL_UNCONFIRMED, "nothing was changed. To acknowledge that these ranges%s are lost, add --yes",
                         d->report.truncated ? ", and any others in these files," : "");

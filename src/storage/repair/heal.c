@@ -372,7 +372,7 @@ void heal_start(struct heal *h)
     ASSERT(!(h->idle || h->accepted) || (h->mode == HEAL_LOCAL && !h->unsettled));
     ASSERT(h->idle || !h->clean);
     ASSERT(!h->only_gives || (h->mode == HEAL_ALL && h->unsettled));
-    h->lost = false;
+    h->lost = h->unconfirmed = false;
     w->must_copy = h->mode == HEAL_LOCAL && map_must_copy(pg, s->id.store);
     w->h = h;
     w->s = s;

@@ -183,6 +183,17 @@ static void plan_found(struct heal_work *w, uint32_t b)
 
 /* ---- lost blocks ---- */
 
+static bool has_survivor(const struct heal_work *w, uint32_t b)
+{
+    for (uint32_t i = 0; i < w->n; i++) {
+        const struct chunk_block *v = answer_of(&w->parties[i], b);
+
+        if (v && v->kind != RUN_UNKNOWN && version_cmp(v, &w->newest[b]) == 0)
+            return true;
+    }
+    return false;
+}
+
 static void record(struct heal_work *w, uint32_t b)
 {
     ASSERT(!w->below || w->newest[b].vepoch);
@@ -199,6 +210,7 @@ static void plan_lost(struct heal_work *w, struct party *self, uint32_t b)
     const struct chunk_block *lost = &w->newest[b], *has = self ? &self->look.blocks[b] : NULL;
 
     w->h->lost = true;
+    w->h->unconfirmed = w->h->unconfirmed || has_survivor(w, b);
     if (!has || w->h->mode == HEAL_ALL) {
         if (!has || !has->vepoch)
             skip(w, b);

@@ -230,8 +230,8 @@ static int heal(struct fiber *f, struct patient *p, bool idle, bool clean, bool 
     heal_start(&p->heal);
     r = fiber_await(f);
     p->tried = true;
-    if (r == 0)
-        set_lost(p, p->heal.lost);
+    if (r == 0) /* The group still needs a survivor's node, until an administrator has accepted its replica. */
+        set_lost(p, p->heal.lost && !p->heal.unconfirmed);
     return r;
 }
 

@@ -461,6 +461,7 @@ struct heal {
     bool clean; /* The file was also clean, so one replica's vote is enough if no other can be had. */
     bool accepted; /* The operator has made one vote enough, in every generation (PROTOCOL 4.13). */
     bool lost;  /* result: some block is lost (PROTOCOL 4.13), which alone is no error */
+    bool unconfirmed; /* result: One of those blocks has its newest known version intact on some replica. */
     void (*done)(struct heal *h, int status); /* on the loop, never from inside heal_start(); h is the caller's */
     void *arg;
     struct heal_work *work;
