@@ -465,6 +465,19 @@ START_TEST(a_write_waits_for_scheduled_snapshots)
 }
 END_TEST
 
+START_TEST(snapshots_that_free_nothing_survive_a_failed_write)
+{
+    struct story t = {.s.stores = 3};
+    unsigned written = 0;
+
+    start_with_snapshots(&t, 16, 0);
+    while (perform(&t, write_file, 100 + written, 1) == 0)
+        written++;
+    ck_assert_int_eq(t.s.status, -TC_E_NOSPC);
+    ck_assert_uint_ge(snapshots(&t), 17 - 4);
+}
+END_TEST
+
 /* Some filesystems take many seconds to show the space of deleted files as free. */
 START_TEST(snapshots_give_no_more_than_a_write_needs)
 {
@@ -568,7 +581,8 @@ int main(void)
     const TTest *const tests[] = {rebuild_pauses_for_the_trash, others_fill_the_disks, others_fill_the_metadata_disks,
                                   new_files_displace_the_trash, writes_displace_the_trash, a_write_waits_for_the_trash,
                                   log_on_a_full_cluster, reserve_is_missed, scrub_is_missed, a_paused_rebuild_of_holders_is_reported,
-                                  holders_cost_no_trash, a_write_waits_for_scheduled_snapshots, snapshots_give_no_more_than_a_write_needs};
+                                  holders_cost_no_trash, a_write_waits_for_scheduled_snapshots, snapshots_give_no_more_than_a_write_needs,
+                                  snapshots_that_free_nothing_survive_a_failed_write};
 
     return cases_run("retention", tests, ARRAY_SIZE(tests));
 }

@@ -23,6 +23,7 @@
 #define RECLAIMS_NS (5 * NS_PER_S) /* Writes keep waiting for this long after the last retained data has gone, or a node has had space. */
 #define EXPIRING_NS (2 * NS_PER_S) /* Every node sends a heartbeat within this time. */
 #define UNSHOWN_NS (60 * NS_PER_S) /* A filesystem shows the space of deleted files as free within this time. */
+#define USEFUL_DIVISOR 32          /* An expiry has helped if it has freed this fraction of a node's shortfall. */
 
 /* ---- users' needs ---- */
 
@@ -140,6 +141,22 @@ static bool writes_fail(struct meta_server *s)
     return false;
 }
 
+bool shortage_expiry_has_helped(struct meta_server *s)
+{
+    for (const struct meta_store *h = s->stores; h; h = h->hh.next) {
+        if (h->shortfall && h->used_moved >= h->shortfall / USEFUL_DIVISOR)
+            return true;
+    }
+    return false;
+}
+
+void shortage_begin_expiry(struct meta_server *s)
+{
+    for (struct meta_store *h = s->stores; h; h = h->hh.next)
+        h->used_moved = 0;
+    shortage_note_expiry(s);
+}
+
 bool shortage_blocks_writes(struct meta_server *s)
 {
     for (const struct meta_store *h = s->stores; s->lead->shortage.writes_fail && h; h = h->hh.next) {
@@ -217,6 +234,8 @@ void shortage_beat(struct meta_server *s, struct meta_store *h, const struct sto
     h->debt = MIN(req->debt, req->capacity);
     h->shortfall = MIN(req->shortfall, req->capacity);
     h->notes = req->notes;
+    h->used_moved += MAX(req->used, h->used_seen) - MIN(req->used, h->used_seen); /* Writes take freed space at once. */
+    h->used_seen = req->used;
     res->retains = !s->lead->shortage.nothing_retained && TC_RULE(COPIES_SPARE_RETAINED);
     res->expiring = is_expiring(s, h);
     if (res->expiring && s->lead->shortage.writes_fail)

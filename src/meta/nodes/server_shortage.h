@@ -17,7 +17,10 @@ struct space_need {
 struct space_need shortage_need(struct meta_server *s);
 /* Whether a write waits for more space than the snapshots that have already expired will free. */
 bool shortage_blocks_writes(struct meta_server *s);
-/* Call this when a snapshot expires early, and until it has been swept. Needs then wait for its trims, and so do refused writes. */
+/* Whether the last snapshot that expired early has freed a useful amount on a node that is short of space. */
+bool shortage_expiry_has_helped(struct meta_server *s);
+/* Call the first when a snapshot expires early, and the second until it has been swept. Needs and refused writes wait for its trims. */
+void shortage_begin_expiry(struct meta_server *s);
 void shortage_note_expiry(struct meta_server *s);
 /* Whether a user's operation has just been refused because the metadata servers' disks are full. */
 bool shortage_refuses_metadata(const struct meta_server *s);

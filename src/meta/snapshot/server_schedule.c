@@ -21,6 +21,8 @@
 #define LATE_CHECKED 10u         /* late schedules that one status document reports at most, and as many refused ones */
 #define NUMBERS_LOW 1000000u     /* The status warns from here on. The most schedules that there can be use so many in 40 days. */
 #define ROOM_NS (60 * NS_PER_S)  /* between early deletions, unless a write waits for them */
+#define IN_VAIN_MAX 4u           /* After so many deletions in a row have freed too little, they do not hurry for a write. */
+#define FORGET_NS (10 * ROOM_NS) /* Those deletions count for this long. */
 #define FREED_NS (3 * NS_PER_S)  /* for the storage nodes to report the space that their trims have freed */
 #define PROPOSED_NS NS_PER_S     /* for a deletion to be applied */
 
@@ -74,6 +76,7 @@ static void make_room(struct meta_server *s, uint64_t now)
     struct space_need need;
     struct fsm_snapshot ended;
     struct cmd_schedule cmd;
+    unsigned in_vain;
     bool trash_first;
 
     if (is_giving_way(s, now))
@@ -88,7 +91,8 @@ static void make_room(struct meta_server *s, uint64_t now)
         l->schedule.lacks_since = now;
     if (trash_first || now < l->schedule.lacks_since + FREED_NS)
         return;
-    if (l->schedule.room_at && now < l->schedule.room_at + ROOM_NS && !shortage_blocks_writes(s))
+    in_vain = !l->schedule.room_at || now > l->schedule.room_at + FORGET_NS || shortage_expiry_has_helped(s) ? 0 : l->schedule.in_vain + 1;
+    if (l->schedule.room_at && now < l->schedule.room_at + ROOM_NS && (in_vain >= IN_VAIN_MAX || !shortage_blocks_writes(s)))
         return;
     if (fsm_snapshot_ended(s->fsm, &ended) || !fsm_schedule_spare_on(s->fsm, need.kinds, &l->schedule.room_cursor, &cmd))
         return;
@@ -97,8 +101,9 @@ static void make_room(struct meta_server *s, uint64_t now)
     if (internal_propose(s, CMD_SCHEDULE, &cmd_schedule_schema, &cmd, NULL, NULL) < 0)
         return;
     l->schedule.room_at = now;
+    l->schedule.in_vain = in_vain;
     l->schedule.giving_way = true;
-    shortage_note_expiry(s);
+    shortage_begin_expiry(s);
 }
 
 void schedule_tick(struct meta_server *s, uint64_t now)

@@ -21,6 +21,7 @@ struct snapshots_lead {
         uint64_t next;  /* when to look for a due snapshot again */
         uint64_t tried; /* the directory that was tried last */
         uint64_t room_at;   /* when a snapshot was last deleted to free space */
+        unsigned in_vain;   /* how many of those before it freed too little, in a row */
         bool giving_way;    /* It has not been swept yet. */
         uint32_t room_cursor; /* for fsm_schedule_spare_on() */
         uint64_t lacks_since; /* since when a storage node has lacked space that the trash cannot free; 0: none does */
