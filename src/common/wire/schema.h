@@ -1497,7 +1497,8 @@ WIRE_DECLARE(stall, STALL)
     F(u64s, lagging, 91, false) \
     F(u64, lost, 92, false) /* the part of `unrepaired` that no other replica can repair */ \
     F(boolean, acknowledged, 93, false) /* The list of PROTOCOL 4.18 covers those chunks, and its unreadable spans. */ \
-    F(u64s, silent_peers, 94, false) /* up to SILENT_PEERS_MAX nodes that have stopped answering it */
+    F(u64s, silent_peers, 94, false) /* up to SILENT_PEERS_MAX nodes that have stopped answering it */ \
+    F(u64, losses_outdated, 95, false) /* the stamp of acknowledged losses in which it has found further corruption */
 WIRE_DECLARE(store_beat_req, STORE_BEAT_REQ)
 
 #define SILENT_PEERS_MAX 8u

@@ -12,6 +12,7 @@
 #include "meta/class/class_restore.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_recovery.h"
+#include "meta/nodes/losses.h"
 
 static struct key recovery_key(void)
 {
@@ -161,5 +162,5 @@ int op_abandon_nodes(struct fsm *f, const struct abandon_nodes *cmd)
     mirrors_recovered(f);
     map_touch(f);
     sessions_expire_all(f);
-    return 0;
+    return fsm_losses_stamp(f) ? op_losses(f, &(struct loss_list){0}) : 0; /* More of the acknowledged chunks may be lost now. */
 }

@@ -20,6 +20,15 @@ void losses_request(struct meta_server *s, const struct request *q)
         proposal_forward(s, &s->lead->losses, CMD_LOSSES, q, NULL);
 }
 
+void losses_beat(struct meta_server *s, struct meta_store *h, const struct store_beat_req *req)
+{
+    const bool outdated = req->losses_outdated && req->losses_outdated == fsm_losses_stamp(s->fsm);
+
+    h->acknowledged = req->acknowledged && !outdated;
+    if (outdated) /* The next heartbeat makes up for a failure. */
+        (void)proposal_submit(s, &s->lead->losses, CMD_LOSSES, &loss_list_schema, &(struct loss_list){0}, NULL);
+}
+
 void losses_status(struct meta_server *s, struct meta_status *d)
 {
     bool any = d->unreadable_spans, all = true;

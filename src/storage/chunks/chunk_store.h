@@ -48,6 +48,7 @@ struct chunk_store_options {
     bool audit;         /* Tests only: assert a chunk's invariants after every record. */
     /* Blocks of a chunk were found damaged: unknown until repaired. From inside calls: take note, no more. */
     void (*damaged)(void *arg, const struct chunk_key *key);
+    void (*fragment_damaged)(void *arg, uint64_t ino, uint32_t span); /* likewise */
     void *damaged_arg;
     /* The store failed for good; deferred, at most once. DAMAGED: reopening salvages the index. AGAIN: it only has to be reopened. */
     void (*fatal)(void *arg, int err, const char *why);

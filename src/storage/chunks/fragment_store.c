@@ -575,6 +575,8 @@ static int record_corruption(struct fragment_op *op)
         e.header = slice_of(op->header->data, op->header->len);
     if (e.state == FRAGMENT_CORRUPT && op->old.state != FRAGMENT_CORRUPT)
         LOG_ERR("storage", "a fragment is corrupt; it is unreadable on this node until repaired", "file=%s", op->path);
+    if (op->old.state == FRAGMENT_INTACT && op->cs->opt.fragment_damaged)
+        op->cs->opt.fragment_damaged(op->cs->opt.damaged_arg, op->key.ino, op->key.span);
     if ((e.state != op->old.state || e.file != op->old.file || e.header.len != op->old.header.len) && commit(op, &e) < 0)
         return op->old.header.len ? -TC_E_CHUNK_CORRUPT : -TC_E_AGAIN;
     return op->unreadable && !op->header ? -TC_E_IO : -TC_E_CHUNK_CORRUPT;

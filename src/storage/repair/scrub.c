@@ -703,6 +703,7 @@ void scrub_beat(struct storage_server *s, struct store_beat_req *req)
     req->unrepaired = c->n_failed;
     req->lost = c->n_lost;
     req->acknowledged = losses_are_acknowledged(c);
+    req->losses_outdated = c->losses.outdated == c->losses.newest ? c->losses.outdated : 0;
     req->scrubbed = c->ended;
     req->scrub_permille = scrub_permille(s);
 }

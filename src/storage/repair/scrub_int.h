@@ -29,6 +29,7 @@ struct walk { /* one pass over the store */
 struct loss_review {
     struct loss_list list;
     uint64_t newest;     /* the leader's stamp */
+    uint64_t outdated;   /* the stamp of the last list in whose chunks it has found further corruption */
     uint64_t spans;      /* the number of unreadable spans at the last review */
     uint64_t recheck_at;
     struct patient *at;  /* the next patient to be reviewed */

@@ -55,6 +55,14 @@ bool losses_are_acknowledged(const struct scrub *c)
     return (!c->n_lost && !finder_unreadable_spans(c->s)) || c->losses.covered;
 }
 
+void losses_note_damage(struct storage_server *s, uint64_t ino, uint32_t first, uint32_t last)
+{
+    struct loss_review *l = s->scrub ? &s->scrub->losses : NULL;
+
+    if (l && (l->list.stamp != l->newest || loss_list_overlaps(&l->list, ino, first, last)))
+        l->outdated = l->newest;
+}
+
 void scrub_on_beat(struct storage_server *s, const struct store_beat_res *res)
 {
     s->scrub->losses.newest = res->losses;

@@ -52,7 +52,6 @@ struct patient {
     bool lost;   /* All replicas have answered since the last corruption, and none could repair it. A later outage does not undo that. */
     bool disturbed; /* More may have become corrupt since the leader was asked, so its answer proves nothing. */
     uint64_t delay;
-    uint64_t found_under; /* the stamp of the acknowledged losses when more of it was found corrupt, which they therefore do not cover */
     uint64_t place[2]; /* its key in c->waiting: when it is due, and its turn, both big-endian; all zero if it is not there */
     uint64_t accepted_until; /* The operator has accepted the surviving versions for an attempt that starts before this time. */
     struct {            /* What the leader said after the loss. It is void if more may have been lost since. */
@@ -446,7 +445,7 @@ void scrub_newly_damaged(struct storage_server *s, const struct chunk_key *key)
     }
     p = admit(s, key, false);
     if (p && !heal_is_recording(&p->heal) && is_served(s, key)) /* A new replica only records what the others have lost. */
-        p->found_under = p->c->losses.newest;
+        losses_note_damage(s, key->ino, key->index, key->index);
 }
 
 bool patients_are_acknowledged(struct fiber *f, struct scrub *c)
@@ -457,7 +456,7 @@ bool patients_are_acknowledged(struct fiber *f, struct scrub *c)
     for (c->losses.at = c->n_lost ? c->patients : NULL; c->losses.at && all;) {
         const struct patient *p = c->losses.at;
 
-        all = !p->lost || !p->failed || (p->found_under != list->stamp && loss_list_overlaps(list, p->key.ino, p->key.index, p->key.index));
+        all = !p->lost || !p->failed || loss_list_overlaps(list, p->key.ino, p->key.index, p->key.index);
         c->losses.at = p->hh.next;
         work_count(WORK_ITEMS, 1);
         all = all && fiber_yield(f) == 0;

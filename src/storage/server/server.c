@@ -17,6 +17,7 @@
 #include "storage/server/server_space.h"
 #include "storage/repair/refill.h"
 #include "storage/stripes/pressure.h"
+#include "storage/stripes/stripe_format.h"
 #include "storage/stripes/stripes.h"
 
 #define STRANGER_NS (60 * NS_PER_S) /* between two log lines about one peer */
@@ -401,6 +402,11 @@ static void store_damaged(void *arg, const struct chunk_key *key)
         scrub_newly_damaged(s, key);
 }
 
+static void fragment_damaged(void *server, uint64_t ino, uint32_t span)
+{
+    losses_note_damage(server, ino, span * SPAN_CHUNKS, span * SPAN_CHUNKS + SPAN_CHUNKS - 1);
+}
+
 static int open_dir(struct storage_server *s)
 {
     char *lock = tc_asprintf("%s/lock", s->dir);
@@ -445,6 +451,7 @@ static int open_store(struct storage_server *s)
         .audit = s->cfg.audit,
         .memory = s->cfg.memory,
         .damaged = store_damaged,
+        .fragment_damaged = fragment_damaged,
         .damaged_arg = s,
         .fatal = store_fatal,
         .fatal_arg = s,

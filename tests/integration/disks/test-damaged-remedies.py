@@ -178,6 +178,15 @@ def striped(c):
     with c.stopped([1, 4]):
         c.is_whole(path, copy)
 
+    # The acknowledgement does not cover a loss of the repaired stripes.
+    c.wait_healthy()
+    wait_until('the stubs', sealed, 90)
+    for file in fragment_files(c.disks):
+        with open(file.path, 'r+b') as f:
+            f.write(b'corrupt!')
+    c.tercet('scrub', check=False, timeout=180)
+    await_status('the second loss', lambda: [p for p in problems(c, 'stripes_unreadable') if p['severity'] == 'error'], c, 60)
+
 
 def is_acknowledged(c):
     def notice():
@@ -225,6 +234,12 @@ def acknowledging(c):
                {other_copy.read_bytes()[:CHUNK]}, 120)
     c.corrupt(second.stat().st_ino, 0)
     await_status('the repeated loss', lambda: [p for p in problems(c, 'data_lost') if p['severity'] == 'error'], c, 60)
+    c.mounts[0].umount()
+    c.kill_all()
+    for daemon in c.daemons.values():
+        daemon.start()
+    c.mounts[0].mount()
+    await_status('the loss after a restart', lambda: [p for p in problems(c, 'data_lost') if p['severity'] == 'error'], c, 60)
     for name, source in ('/first', copy), ('/second', other_copy):
         c.must('damaged', 'repair', name, source)
     c.is_whole(first, copy)

@@ -89,7 +89,9 @@ def wrong_directories(d):
 
 @suite.case
 def healthy_node(d):
-    m2, old = d['m2'], node(d, 2)
+    m2, old = d['m2'], wait_until('its data', lambda: (n := node(d, 2))['used'] > 1 << 20 and n)
+    m2.mount_disk(d.new_disk('1M'), '/srv/disk2')
+    refuses(d, m2, '2 /srv/disk2', 'no_space', 'Use a larger disk')
     m2.mount_disk(at='/srv/disk2')
     d['m3'].sh('systemctl stop tercet-storage@3')
     reported('node_down', m2, 3)
