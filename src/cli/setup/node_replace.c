@@ -9,12 +9,15 @@
  */
 #include <inttypes.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 
 #include "admin/leader.h"
 #include "admin/node_admin.h"
 #include "cli/setup/setup.h"
 #include "common/base/text.h"
+#include "common/base/units.h"
 #include "common/config/config_value.h"
+#include "common/store/space_marks.h"
 #include "storage/server/disk_info.h"
 
 #define UNCHANGED "; nothing was changed"
@@ -167,6 +170,24 @@ static int approve(struct swap *w)
     return 0;
 }
 
+/* A smaller disk is better than a dead one, but no reason to give up a disk that works. */
+static int check_size(const struct swap *w, const struct status_node *old)
+{
+    struct statvfs fs;
+    uint64_t room;
+    char has[16], needs[16];
+
+    if (old->state != NODE_UP || node_has_flag(old, NODE_DISK_ERROR) || statvfs(w->dir, &fs) < 0)
+        return 0;
+    room = (uint64_t)fs.f_bavail * fs.f_frsize;
+    room -= MIN(room, store_tight_below((uint64_t)fs.f_blocks * fs.f_frsize));
+    if (room >= old->used)
+        return 0;
+    return cli_fail(w->s->cli, FAIL_NO_SPACE, "%s has room for %s, but storage node %" PRIu32 " holds %s" UNCHANGED ". Use a larger disk, "
+                    "or add this one with `tercet join` and run `tercet node drain %" PRIu32 "`", cli_quote(w->dir),
+                    format_bytes(room, has), w->node->id, format_bytes(old->used, needs), w->node->id);
+}
+
 static int run(struct swap *w)
 {
     const struct cli *cli = w->s->cli;
@@ -183,6 +204,8 @@ static int run(struct swap *w)
         return cli_fail(cli, FAIL_REFUSED, "%s holds the present data of storage node %" PRIu32 UNCHANGED ". Give the mount point of a "
                         "new, empty disk", cli_quote(w->dir), w->node->id);
     status = in_use ? 0 : check_disk(w);
+    if (status == 0 && !in_use)
+        status = check_size(w, old);
     if (status == 0 && w->moves && old->state == NODE_UP)
         status = own_node_dispensable(w->s, w->node->id, "Keep its old disk");
     if (status == 0 && w->moves)
