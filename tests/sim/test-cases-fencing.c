@@ -473,6 +473,35 @@ START_TEST(group_awaits_an_acceptance)
 }
 END_TEST
 
+/* Two nodes have lost their rows of an unclean file, so its blocks are unconfirmed, and the third has the only replica. */
+START_TEST(a_survivor_is_not_replaced_unasked)
+{
+    struct store *survivor;
+    uint64_t before;
+
+    start(false, 0);
+    survivor = &s.c->stores[1];
+    before = cluster_store_of(s.c, survivor->id);
+    run(OLD, write_and_sync_all);
+    scene_cut(&s, OLD, true, true, true);
+    for (unsigned i = 0; i < 3; i += 2) {
+        storage_server_checkpoint(s.c->stores[i].server);
+        scene_run(&s, 300);
+        store_kill(&s.c->stores[i]);
+        lose_rows(sim_node_disk(s.c->stores[i].node), "store");
+    }
+    for (unsigned i = 0; i < 3; i += 2)
+        store_boot(&s.c->stores[i]);
+    ck_assert_int_eq(evict(it.session, 30000), 0);
+    scene_run(&s, 60000);
+    store_kill(survivor);
+    sim_disk_erase(sim_node_disk(survivor->node));
+    store_boot(survivor);
+    scene_run(&s, 60000);
+    ck_assert_uint_eq(cluster_store_of(s.c, survivor->id), before);
+}
+END_TEST
+
 START_TEST(disks_are_full)
 {
     it.faults = FAULT_FULL;
@@ -493,7 +522,7 @@ int main(void)
                                   takeover_after_the_loss, mount_is_fenced, unlock_that_nobody_heard, outage_alone_does_not_fence,
                                   buffered_changes_are_discarded, leases_lapse_first, servers_enforce_it, expired_session, replaced_session,
                                   replaced_before_the_upgrade, late_write_to_a_partitioned_node, write_waits_for_a_disk, disks_are_full,
-                                  group_awaits_an_acceptance};
+                                  group_awaits_an_acceptance, a_survivor_is_not_replaced_unasked};
 
     return cases_run("fencing", tests, ARRAY_SIZE(tests));
 }
