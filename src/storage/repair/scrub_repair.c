@@ -441,6 +441,7 @@ void scrub_newly_damaged(struct storage_server *s, const struct chunk_key *key)
     if (p && !heal_is_recording(&p->heal)) {
         p->accepted_until = 0;
         p->heal.accepted = false;
+        p->c->checkpoint_wanted = p->c->checkpoint_wanted || p->failed; /* Only its first failure starts one otherwise. */
         set_lost(p, false);
     }
     p = admit(s, key, false);
