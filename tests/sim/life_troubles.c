@@ -421,10 +421,12 @@ static uint64_t prepare(struct life_story *l, bool has_class)
 static void suffer_two(struct life_story *l, bool has_class)
 {
     const uint64_t file = prepare(l, has_class);
-    struct target targets[2] = {pick_target(l, file), pick_target(l, file)};
+    struct target targets[2];
     const struct trouble *drawn[2];
     unsigned destroyed = 0;
 
+    for (unsigned i = 0; i < 2; i++)
+        targets[i] = pick_target(l, file);
     for (unsigned i = 0; i < 2; i++)
         drawn[i] = &troubles[sim_below(&l->rng, ARRAY_SIZE(troubles))];
     for (unsigned i = 0; i < 2 && !l->c->failed; i++) {
@@ -446,8 +448,11 @@ static bool begin(struct life_story *l, uint64_t seed, bool verbose, bool has_cl
                                         .faults = FAULT_FULL, .trash = 86400, .behind = true, .snapshots = true, .verbose = verbose};
 
     *l = (struct life_story){.c = cluster_new(&opt), .rng = sim_stream(seed, 2, 0)};
-    for (uint64_t n = 3 + sim_below(&l->rng, 4); l->c->opt.n_store < n;)
-        (void)life_install_disk(l, l->servers < 3 ? 0 : (unsigned)sim_below(&l->rng, l->servers + 1), life_random_disk(l));
+    for (uint64_t n = 3 + sim_below(&l->rng, 4); l->c->opt.n_store < n;) {
+        const uint64_t bytes = life_random_disk(l);
+
+        (void)life_install_disk(l, l->servers < 3 ? 0 : (unsigned)sim_below(&l->rng, l->servers + 1), bytes);
+    }
     if (life_start(l))
         life_follow_advice(l);
     if (has_class && !l->c->failed)
