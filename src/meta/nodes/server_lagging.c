@@ -69,7 +69,7 @@ static void add_group(struct meta_server *s, struct meta_status *d, uint64_t id,
 
 void lagging_status(struct meta_server *s, struct meta_status *d)
 {
-    uint64_t listed[LISTED_MAX];
+    uint64_t listed[LISTED_MAX] = {};
     uint32_t n, total = 0;
     const struct fsm_store *st = fsm_stores(s->fsm, &n);
 

@@ -62,7 +62,7 @@ static void check_links(struct meta_server *s, struct meta_status *d, const stru
         const struct meta_store *other = peer && store_up(s, peer->store) ? store_find_health(s, peer->store) : NULL;
         struct status_problem *p;
 
-        if (!other || uptime_of_store(s, other).since_ms < 3 * PEER_PROBE_MS || !other->seen.up || !store_reached(other))
+        if (!other || uptime_of_store(s, other).since_ms < UINT64_C(3) * PEER_PROBE_MS || !other->seen.up || !store_reached(other))
             continue;
         p = problem_add(d, PROBLEM_NODE_LINK_DOWN, st->node, "storage node %" PRIu32 " cannot reach storage node %" PRIu32 ", so they "
                         "cannot repair each other's data", st->node, peer->node);
