@@ -88,7 +88,7 @@ endforeach
 
 # Scripted cases that follow the advice of `tercet status`.
 advice_lib = static_library('advice', 'advice.c', include_directories: tests_inc, dependencies: [check_dep, sim_dep])
-foreach subject : ['classes', 'files', 'holders', 'nodes', 'servers', 'space']
+foreach subject : ['classes', 'files', 'holders', 'losses', 'nodes', 'servers', 'space']
   cases = 'test-cases-advice-' + subject
   test(cases,
     executable(cases, cases + '.c', link_with: [advice_lib, scene_lib, cluster_lib], include_directories: tests_inc,

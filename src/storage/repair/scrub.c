@@ -67,6 +67,7 @@ static void load(struct scrub *c)
         c->found = get64(b->data + 16);
         c->repaired = get64(b->data + 24);
         c->reviewed = trailer > 1 ? get64(b->data + b->len - 16) : c->repaired;
+        c->losses.outdated = trailer > 2 ? get64(b->data + b->len - 24) : 0;
         c->begun = get64(b->data + 32);
         c->ended = get64(b->data + 40);
         c->n_pgs = n;
@@ -100,7 +101,7 @@ static int save(struct fiber *f, void *scrub)
     uint8_t *p;
 
     ASSERT(!c->saving);
-    c->saving = buf_new(HEAD_BYTES + 8 * c->n_pgs + 16);
+    c->saving = buf_new(HEAD_BYTES + 8 * c->n_pgs + 24);
     c->saving->len = c->saving->cap;
     totals(c, &found, &repaired);
     p = c->saving->data;
@@ -113,13 +114,21 @@ static int save(struct fiber *f, void *scrub)
     put64(p + 48, c->n_pgs);
     for (uint32_t i = 0; i < c->n_pgs; i++)
         put64(p + HEAD_BYTES + 8 * i, c->verified[i]);
-    put64(p + HEAD_BYTES + 8 * c->n_pgs, c->reviewed);
-    put64(p + HEAD_BYTES + 8 * c->n_pgs + 8, c->holder_group);
+    put64(p + HEAD_BYTES + 8 * c->n_pgs, c->losses.outdated);
+    put64(p + HEAD_BYTES + 8 * c->n_pgs + 8, c->reviewed);
+    put64(p + HEAD_BYTES + 8 * c->n_pgs + 16, c->holder_group);
     c->save_wanted = false;
-    c->saved_at = env_now(c->s->env);
+    c->save_after = env_now(c->s->env) + SAVE_EVERY_NS;
     run_job(f, c, &c->s->jobs, save_run);
     c->saving = buf_unref(c->saving);
     return 0;
+}
+
+void scrub_save_soon(struct scrub *c)
+{
+    c->save_wanted = true;
+    c->save_after = 0;
+    env_timer_set(c->s->env, &c->timer, env_now(c->s->env));
 }
 
 /* ---- the walk: what belongs to nobody ------------------------------------------------------------------------------ */
@@ -524,7 +533,7 @@ static void tick(struct env_timer *t)
         if (c->walk.running && !c->walk.fiber)
             (void)fiber_start(&s->fibers, pass, c); /* The next tick makes up for a failure, here and below. */
     }
-    if (c->save_wanted && !c->saving && now >= c->saved_at + SAVE_EVERY_NS)
+    if (c->save_wanted && !c->saving && now >= c->save_after)
         (void)fiber_start(&s->fibers, save, c);
     if (!env_timer_armed(t) || t->at > next)
         env_timer_set(s->env, t, MAX(next, now));
@@ -659,8 +668,7 @@ void handle_scrub(struct request *q)
     case SCRUB_CLEAN:
         server_clean(s);
         totals(c, &(uint64_t){0}, &c->reviewed);
-        c->save_wanted = true;
-        c->saved_at = 0;
+        scrub_save_soon(c);
         leader_tell(s);
         break;
     default:

@@ -29,10 +29,12 @@ struct walk { /* one pass over the store */
 struct loss_review {
     struct loss_list list;
     uint64_t newest;     /* the leader's stamp */
-    uint64_t outdated;   /* the stamp of the last list in whose chunks it has found further corruption */
+    uint64_t outdated;   /* the stamp of the last list in whose chunks it has found further corruption; kept on disk */
     uint64_t spans;      /* the number of unreadable spans at the last review */
     uint64_t recheck_at;
     struct patient *at;  /* the next patient to be reviewed */
+    bool heard;          /* The leader has named its stamp since this node started. */
+    bool unlisted;       /* A chunk outside the list has been lost since the last review began. */
     bool running, changed, covered;
 };
 
@@ -55,7 +57,7 @@ struct scrub {
     struct durable file;
     struct buf *saving; /* NULL: no save is running */
     bool save_wanted;
-    uint64_t saved_at;
+    uint64_t save_after;
     uint64_t found, repaired;      /* totals of earlier lives */
     uint64_t reviewed;             /* the total of repaired blocks when an operator last ran `tercet clean` */
     uint64_t begun, ended;         /* leader's time: of the pass last begun, of the last one that was completed */
@@ -75,3 +77,8 @@ bool patients_are_acknowledged(struct fiber *f, struct scrub *c);
 /* scrub_losses.c */
 void losses_tick(struct scrub *c);
 bool losses_are_acknowledged(const struct scrub *c);
+/* The chunk has become @lost, or has ceased to be. */
+void losses_note_change(struct scrub *c, const struct chunk_key *key, bool lost);
+
+/* scrub.c */
+void scrub_save_soon(struct scrub *c); /* without the usual pause between saves */

@@ -7,6 +7,7 @@
 #include "storage/stripes/stripes.h"
 
 #define FETCH_NS (5 * NS_PER_S)
+#define STAMP_UNHEARD UINT64_MAX   /* in `outdated`: whichever list the leader names in its next reply */
 #define RECHECK_NS (600 * NS_PER_S) /* A span may have become unreadable just as another was deleted, so that their number is equal. */
 
 static int fetch(struct fiber *f, struct scrub *c)
@@ -24,14 +25,23 @@ static int fetch(struct fiber *f, struct scrub *c)
     return 0;
 }
 
+/* Whether the result of the last review still holds. A loss that has been repaired or deleted since does not affect it. */
+static bool is_covered(const struct scrub *c)
+{
+    const struct loss_review *l = &c->losses;
+
+    return l->covered && !l->unlisted && l->list.stamp == l->newest && finder_unreadable_spans(c->s) <= l->spans;
+}
+
 static int review(struct fiber *f, void *scrub)
 {
     struct scrub *c = scrub;
     struct loss_review *l = &c->losses;
 
     l->running = true;
+    l->covered = is_covered(c);
     if (l->list.stamp == l->newest || fetch(f, c) == 0) {
-        l->changed = false;
+        l->changed = l->unlisted = false;
         l->spans = finder_unreadable_spans(c->s);
         l->covered = patients_are_acknowledged(f, c) && (!l->spans || finder_spans_are_acknowledged(f, c->s, &l->list));
         l->recheck_at = env_now(f->env) + RECHECK_NS;
@@ -52,18 +62,40 @@ void losses_tick(struct scrub *c)
 
 bool losses_are_acknowledged(const struct scrub *c)
 {
-    return (!c->n_lost && !finder_unreadable_spans(c->s)) || c->losses.covered;
+    return (!c->n_lost && !finder_unreadable_spans(c->s)) || is_covered(c);
 }
 
+void losses_note_change(struct scrub *c, const struct chunk_key *key, bool lost)
+{
+    struct loss_review *l = &c->losses;
+
+    l->changed = true;
+    l->unlisted = l->unlisted || (lost && !loss_list_overlaps(&l->list, key->ino, key->index, key->index));
+}
+
+/* The corruption is saved with the next checkpoint, and is not new after a restart, so the note is saved first. */
 void losses_note_damage(struct storage_server *s, uint64_t ino, uint32_t first, uint32_t last)
 {
     struct loss_review *l = s->scrub ? &s->scrub->losses : NULL;
+    uint64_t stamp;
 
-    if (l && (l->list.stamp != l->newest || loss_list_overlaps(&l->list, ino, first, last)))
-        l->outdated = l->newest;
+    if (!l || (l->heard && l->list.stamp == l->newest && !loss_list_overlaps(&l->list, ino, first, last)))
+        return;
+    stamp = l->heard ? l->newest : STAMP_UNHEARD;
+    if (l->outdated == stamp)
+        return;
+    l->outdated = stamp;
+    scrub_save_soon(s->scrub);
 }
 
 void scrub_on_beat(struct storage_server *s, const struct store_beat_res *res)
 {
-    s->scrub->losses.newest = res->losses;
+    struct loss_review *l = &s->scrub->losses;
+
+    l->heard = true;
+    l->newest = res->losses;
+    if (l->outdated == STAMP_UNHEARD) {
+        l->outdated = l->newest;
+        scrub_save_soon(s->scrub);
+    }
 }

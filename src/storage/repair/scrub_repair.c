@@ -105,7 +105,8 @@ static void count_failure(const struct patient *p, int step)
     ASSERT(p->key.pg < c->s->map->pg_count);
     c->n_failed += (uint32_t)step;
     *(p->lost ? &c->n_lost : &c->undecided[p->key.pg]) += (uint32_t)step;
-    c->losses.changed = c->losses.changed || p->lost;
+    if (p->lost)
+        losses_note_change(c, &p->key, step > 0);
     ASSERT(c->n_lost <= c->n_failed);
 }
 
