@@ -156,7 +156,7 @@ struct peer_watch { /* server_peer_watch.c */
     } peers[SILENT_PEERS_MAX];
     uint64_t reported[SILENT_PEERS_MAX];
     uint64_t probe_at;
-    uint32_t n;
+    uint32_t n, cursor;
     bool running;
 };
 

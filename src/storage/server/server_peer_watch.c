@@ -15,20 +15,21 @@ static bool is_silent(struct storage_server *s, uint64_t store)
     return link && link->silent;
 }
 
-/* Links exist only for the peers that this node has contacted. */
+/* Links exist only for the peers that this node has contacted. Each call looks up a few silent ones, and the next continues from there. */
 static void find_silent(struct storage_server *s, struct peer_watch *w)
 {
-    uint32_t kept = 0;
+    uint32_t kept = 0, lookups = 0;
 
     for (uint32_t i = 0; i < w->n; i++) {
         if (is_silent(s, w->peers[i].store))
             w->peers[kept++] = w->peers[i];
     }
     w->n = kept;
-    for (uint32_t at = 0; at < s->n_peers && w->n < SILENT_PEERS_MAX; at++) {
-        const struct rpc_link *link = s->peers[at];
+    for (uint32_t seen = 0; seen < s->n_peers && w->n < SILENT_PEERS_MAX && lookups < SILENT_PEERS_MAX; seen++) {
+        const struct rpc_link *link = s->peers[w->cursor++ % s->n_peers];
         uint64_t store = 0;
 
+        lookups += link->silent != 0;
         for (uint32_t k = 0; link->silent && k < s->map->n_stores && !store; k++) {
             if (s->map->stores[k].state != STORE_REPLACED && strcmp(s->map->stores[k].endpoint, link->endpoint) == 0)
                 store = s->map->stores[k].store;
