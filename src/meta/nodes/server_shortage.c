@@ -234,8 +234,6 @@ void shortage_beat(struct meta_server *s, struct meta_store *h, const struct sto
     h->debt = MIN(req->debt, req->capacity);
     h->shortfall = MIN(req->shortfall, req->capacity);
     h->notes = req->notes;
-    h->used_moved += MAX(req->used, h->used_seen) - MIN(req->used, h->used_seen); /* Writes take freed space at once. */
-    h->used_seen = req->used;
     res->retains = !s->lead->shortage.nothing_retained && TC_RULE(COPIES_SPARE_RETAINED);
     res->expiring = is_expiring(s, h);
     if (res->expiring && s->lead->shortage.writes_fail)
