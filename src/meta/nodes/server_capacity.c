@@ -308,15 +308,25 @@ static double leaving_bytes(struct meta_server *s, const struct space *space)
     return held > 0 ? bytes / held : 0;
 }
 
+/* How many bytes of files the stripes hold in the space that one byte takes as replicas. Deleting such files frees that much less. */
+static double stripe_density(const struct space *space, double striped)
+{
+    double fragments = 1;
+
+    for (uint32_t i = 0; i < space->n_stores; i++)
+        fragments += space->stores[i].alive ? (double)space->nodes[i].fragment_bytes : 0;
+    return fmax(striped * space->n / fragments, 1);
+}
+
 /*
- * Neither those nor the trash count, because they give way. While data moves, the cluster is judged by the placement that it is heading
- * for. Nobody knows how much of the trash is in stripes, so the replicas get credit only for what cannot be.
+ * Neither the leaving bytes nor the trash count, because they give way. While data moves, the cluster is judged by the placement that it
+ * is heading for. Nobody knows how much of the trash is in stripes, so the replicas get credit only for what cannot be.
  */
 static void add_fill(struct meta_server *s, const struct space *space, const struct space_outlook *o, bool moving, struct meta_status *d)
 {
     uint64_t names, blocks;
     const double striped = migration_striped(s);
-    double deleted_stripes, trash, live, taken, fill, fullest = 0;
+    double deleted_stripes, trash, live, taken, files, fill, fullest = 0;
 
     fsm_trash_usage(s->fsm, &names, &blocks);
     deleted_stripes = fmin((double)blocks * BLOCK_SIZE / (striped + 1), 1); /* a fraction */
@@ -331,7 +341,8 @@ static void add_fill(struct meta_server *s, const struct space *space, const str
     STATUS_SET(&d->capacity, percent_full, (uint64_t)(100 * fmin(fill, 1) + 0.5));
     if (fill < FILL_WARNING && fullest <= FILL_TARGET)
         return;
-    STATUS_SET(&d->capacity, excess, whole_bytes(taken * (1 - FILL_TARGET / fill) / space->cost));
+    files = (live + (taken - live) * stripe_density(space, striped)) / space->cost;
+    STATUS_SET(&d->capacity, excess, whole_bytes(files * (1 - FILL_TARGET / fill)));
     d->capacity.to_relieve = growth_to(s, d, space, (double)o->usable * fill / FILL_TARGET);
 }
 
