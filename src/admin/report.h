@@ -96,6 +96,8 @@ const char *report_replace_disk(struct report *r, const struct status_node *n);
 /* Storage nodes that are registered at one address. It adds the problems, and returns a new list of them with `endpoint` and `nodes`. */
 json_t *report_same_address(struct report *r);
 void report_space(struct report *r);
+/* CURE_CLASS_DISKS, with the servers and sizes if the class has disks of its own. */
+const char *report_class_disks(struct report *r, const struct status_class *c);
 void report_clocks(struct report *r);
 /* The list `clocks` of the document. The caller releases it. */
 json_t *report_clocks_json(const struct report *r);
@@ -104,8 +106,9 @@ void report_print_clocks(const struct report *r);
 /* ---- report_classes.c ---- */
 
 #define CURE_SPREAD "add disks or free up space on the servers that have the fewest fragments"
-#define CURE_CLASS_DISKS \
-    "add disks of the kind that the class uses to its fullest servers with `tercet join`, or delete files and then " CURE_EMPTY_TRASH
+#define CURE_CLASS_DISKS_START "add disks of the kind that the class uses"
+#define CURE_CLASS_DISKS_END " with `tercet join`, or delete files and then " CURE_EMPTY_TRASH
+#define CURE_CLASS_DISKS CURE_CLASS_DISKS_START " to its fullest servers" CURE_CLASS_DISKS_END
 
 void report_classes(struct report *r);
 /* Why the migration into a class is stalled, as a clause, and the suggested action. */

@@ -115,10 +115,9 @@ static const struct status_problem *first_with_advice(const struct search *s, co
     return NULL;
 }
 
-/* The rest of that advice has had its host filled in. */
 static bool asks_for_class_disks(const struct status_problem *p)
 {
-    return strncmp(p->cure, CURE_CLASS_DISKS, strcspn(CURE_CLASS_DISKS, "`")) == 0;
+    return strncmp(p->cure, CURE_CLASS_DISKS_START, strlen(CURE_CLASS_DISKS_START)) == 0;
 }
 
 /* The full disks of a class are shown as its fill level, or else as its stalled migration. */

@@ -43,7 +43,7 @@ static void check_fill(struct report *r, const struct status_class *c)
         leader->holder_groups.healthy == leader->holder_groups.total)
         problem_add(r, PROBLEM_CLUSTER_FULL, 0, "the class %s is %.0f%% full, with %s available", c->name, percent,
                     format_bytes(c->free, size))
-            ->cure = CURE_CLASS_DISKS;
+            ->cure = report_class_disks(r, c);
 }
 
 /* Nodes that are down are reported separately, so this is about where the fragments are. */
@@ -89,7 +89,7 @@ void report_classes(struct report *r)
         if (c->stalled && c->id != CLASS_DEFAULT)
             problem_add(r, PROBLEM_MIGRATION_STALLED, 0, "%s cannot move into the class %s, because %s",
                         c->pending + c->recoding ? format_bytes(c->pending + c->recoding, size) : "data", c->name, class_stall_of(c).cause)
-                ->cure = class_stall_of(c).action;
+                ->cure = c->waits & STATUS_BIT(CLASS_WAIT_HOLDERS_FULL) ? report_class_disks(r, c) : class_stall_of(c).action;
     }
     if (leader->placement.spilling)
         problem_add(r, PROBLEM_REPLICAS_SPILLED, 0, "replicas use all kinds of disk, because a class cannot take their data off the %s "

@@ -14,6 +14,7 @@
 #include "common/wire/classes.h"
 
 #define DISKS_NAMED 8
+#define FILL_TARGET 0.70 /* as for the cluster */
 
 /* Names a disk beside node @n, with @usable bytes left after the filesystem's overhead, the node's reserved space and its journal. */
 static const char *disk_beside(struct report *r, const struct status_node *n, uint64_t usable)
@@ -36,21 +37,71 @@ static const char *disks_for_replicas(const struct report *r, bool several)
     return several ? "disks" : "a disk";
 }
 
-/* For example, "add disks of at least 2.0 TiB to m1 and 1.0 TiB to m2 with `tercet join`". */
-static const char *growth_action(struct report *r, const struct status_growth *growth)
+/* For example, "2.0 TiB to m1 and 1.0 TiB to m2". */
+static const char *list_disks(struct report *r, const struct status_growth *growth)
 {
     const struct status_disk *disks = growth->disks.items;
-    size_t n = growth->disks.n;
-    const char *text = report_text(r, "add %s of at least ", disks_for_replicas(r, n != 1));
+    const size_t n = growth->disks.n;
+    const char *text = "";
 
     for (size_t i = 0; i < MIN(n, (size_t)DISKS_NAMED); i++)
         text = report_text(r, "%s%s%s", text, i == 0 ? "" : i + 1 == n ? " and " : ", ",
                            disk_beside(r, status_find_node(r->leader, disks[i].beside), disks[i].bytes));
-    if (n > DISKS_NAMED)
-        text = report_text(r, "%s and %zu more (listed by --json)", text, n - DISKS_NAMED);
+    return n > DISKS_NAMED ? report_text(r, "%s and %zu more", text, n - DISKS_NAMED) : text;
+}
+
+/* For example, "add disks of at least 2.0 TiB to m1 and 1.0 TiB to m2 with `tercet join`". */
+static const char *growth_action(struct report *r, const struct status_growth *growth)
+{
+    const size_t n = growth->disks.n;
+    const char *text = report_text(r, "add %s of at least %s%s", disks_for_replicas(r, n != 1), list_disks(r, growth),
+                                   n > DISKS_NAMED ? " (listed by --json)" : "");
+
     if (growth->new_servers)
         text = report_text(r, "%s (or to %s)", text, n == 1 ? "a new server" : "as many new servers");
     return report_text(r, "%s with `tercet join`", text);
+}
+
+struct class_server {
+    char name[MACHINE_NAME_SIZE];
+    uint32_t node;
+    double groups, usable;
+};
+
+/* Each server must be able to keep its share of the fragments, including those of the data that is waiting to move into the class. */
+const char *report_class_disks(struct report *r, const struct status_class *c)
+{
+    struct class_server *servers, *end;
+    struct status_growth growth = {0};
+    double groups = 0, bytes;
+
+    if (!c->k || !*c->disks || !*r->leader->default_disks || strcmp(c->disks, r->leader->default_disks) == 0)
+        return CURE_CLASS_DISKS;
+    bytes = (double)c->pending * (c->logical ? (double)c->stored / (double)c->logical : (double)(c->k + c->m) / c->k);
+    servers = end = status_keep(&r->pool, tc_calloc(r->leader->nodes.n + 1, sizeof(*servers)));
+    STATUS_FOREACH(n, r->leader->nodes) {
+        struct class_server *at = servers;
+
+        if (n->state != NODE_UP || !n->holder_groups || strcmp(n->kind, c->disks) != 0)
+            continue;
+        tolerance_machine_of(r->leader, n->endpoint, n->machine, end->name);
+        while (strcmp(at->name, end->name) != 0)
+            at++;
+        end += at == end;
+        at->node = n->node;
+        at->groups += (double)n->holder_groups;
+        at->usable += n->admin == ADMIN_DRAIN ? 0 : (double)n->usable;
+        groups += (double)n->holder_groups;
+        bytes += (double)(n->usable - MIN(n->usable, n->free));
+    }
+    for (const struct class_server *s = servers; s < end; s++) {
+        const double lacking = bytes * s->groups / groups / FILL_TARGET - s->usable;
+
+        if (lacking > s->usable / 100)
+            *STATUS_APPEND(&r->pool, growth.disks) = (struct status_disk){.beside = s->node, .bytes = (uint64_t)MIN(lacking, 0x1p62)};
+    }
+    return growth.disks.n ? report_text(r, CURE_CLASS_DISKS_START ", of at least %s," CURE_CLASS_DISKS_END, list_disks(r, &growth))
+                          : CURE_CLASS_DISKS;
 }
 
 /* Whether so many nodes are full or down that some write finds no quorum. */
@@ -103,6 +154,15 @@ static bool only_holds_fragments(const struct status_node *n)
     return n->holder_groups && n->pgs == n->holder_groups;
 }
 
+static const char *holder_action(struct report *r, const struct status_node *n)
+{
+    STATUS_FOREACH(c, r->leader->classes) {
+        if (c->id != CLASS_DEFAULT && strcmp(c->disks, n->kind) == 0)
+            return report_class_disks(r, c);
+    }
+    return CURE_CLASS_DISKS;
+}
+
 static const char *node_action(struct report *r, const struct status_node *n)
 {
     const char *text;
@@ -119,11 +179,11 @@ static const char *node_action(struct report *r, const struct status_node *n)
         text = CURE_NODE_DISK;
     else if (n->admin == ADMIN_DRAIN)
         text = "complete its drain";
-    else if (only_holds_fragments(n) && !n->leaving)
-        text = CURE_CLASS_DISKS;
     else if (n->crowded)
         text = report_text(r, "Tercet can use only %s of this disk, so remove any other data from it, or add a disk of at least %s and run "
                            "`tercet node drain %u`", format_bytes(n->usable, size), disk_beside(r, n, n->usable + n->usable / 2), n->node);
+    else if (only_holds_fragments(n) && !n->leaving)
+        text = holder_action(r, n);
     else if (r->leader->capacity.to_relieve.present)
         text = CURE_AS_FOR_CLUSTER;
     else if (r->leader->trash.names && (r->leader->placement.idle || r->leader->placement.stuck))

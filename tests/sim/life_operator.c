@@ -287,7 +287,7 @@ static bool make_space(const struct advice *a)
         if (strstr(files, "empty the trash"))
             life_empty_trash(l);
     } else if (disks) {
-        add_disks(l, disks, says(a, "SSD") ? DISK_SSD : kind);
+        add_disks(l, disks, says(a, "SSD") ? DISK_SSD : says(a, "that the class uses") ? DISK_HDD : kind);
         life_wait(l, 3000);
         if (says(a, "run `tercet node drain "))
             (void)life_node_command(l, number_after(a->text, "run `tercet node drain "), NODE_DRAIN);

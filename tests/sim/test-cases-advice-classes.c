@@ -78,7 +78,7 @@ START_TEST(full_disks_stall_a_migration)
         as_client(write_mib, NULL);
         OK(scene.status);
     }
-    FOLLOW(MIGRATION_STALLED, "add disks of the kind that the class uses to its fullest servers with `tercet join m1 DIR`") {
+    FOLLOW(MIGRATION_STALLED, "add disks of the kind that the class uses, of at least ") {
         for (unsigned i = 0; i < 3; i++)
             set_size(node_add(), LARGE_BYTES);
     }
