@@ -208,7 +208,7 @@ static bool replace_as_advised(struct cluster *c)
     static const char advice[] = "holder groups are catching up, full or have corrupt data, and may need it. If the disk is lost, run "
                                  "`tercet node replace ";
     char *json = cluster_leader(c) ? meta_server_status_json(cluster_leader(c)->server) : NULL;
-    const char *at = json ? strstr(json, advice) : NULL;
+    const char *at = json && strstr(json, "\"node_lacks_fragments\"") ? strstr(json, advice) : NULL;
     const uint32_t node = at ? (uint32_t)strtoul(at + strlen(advice), NULL, 10) : 0;
 
     free(json);
