@@ -382,11 +382,16 @@ class Drill(WithSsh, Lan):
         return wait_until('a leader', ask, 60)
 
     def wait_healthy(self, name):
-        """Until `tercet status` on that host shows no unfinished work, and warns at most of the past."""
+        """Until `tercet status` on that host exits with 0. Once nothing is unfinished, this runs the `tercet clean` that it suggests."""
         def healthy():
-            output = self[name].attempt('tercet status --json 2>/dev/null')[1]
+            status, output = self[name].attempt('tercet status --json 2>/dev/null')
             problems = json.loads(output).get('problems') if output.startswith('{') else None
-            return problems is not None and not any(map(is_ongoing, problems))
+            if problems is None or any(map(is_ongoing, problems)):
+                return False
+            for problem in problems:
+                for command in re.findall(r'`(tercet clean \w+ \d+)`', problem['cure']) if problem['severity'] != 'info' else ():
+                    self[name].attempt(command)
+            return status == 0
         try:
             wait_until('a healthy cluster', healthy, 120, 0.5)
         except TimeoutError:
