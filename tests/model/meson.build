@@ -10,7 +10,8 @@ foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay',
                 'snapshots', 'snapshot-barrier', 'mirror', 'clones', 'expect', 'addresses', 'salvage', 'journal', 'evict', 'lost',
                 'index-gap', 'unclean-repair', 'versions', 'retention', 'owner',
                 'stripe-holders', 'stripe-collect', 'stripe-recode', 'fragment-blocks', 'fragment-corruption', 'fragment-gaps',
-                'layout-removal', 'layout-restore', 'returning-disk', 'class-claims', 'mtime', 'resend', 'blocked-recall']
+                'layout-removal', 'layout-restore', 'returning-disk', 'class-claims', 'mtime', 'resend', 'blocked-recall',
+                'lagging']
   test('model-' + name,
     executable('model-' + name, name + '.c', link_with: explore_lib,
       include_directories: include_directories('..'),
