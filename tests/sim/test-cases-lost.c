@@ -392,11 +392,86 @@ START_TEST(replication_changes)
 }
 END_TEST
 
+/* ---- the node with the only intact copy (PROTOCOL 6.16, tests/model/lagging.c) ---- */
+
+enum { SLOW_MS = 1500, FURTHER = BAD + 10 };
+
+static uint64_t answered_at[2]; /* when the first two nodes get the last answer that a repair has asked for */
+
+static uint64_t slow_repairs(void *arg TC_UNUSED, struct sim_node *from TC_UNUSED, struct sim_node *to, struct buf *head)
+{
+    struct wire_header h;
+    struct slice body;
+
+    if (wire_check_frame(slice_of(head->data, head->len), &h, &body) < 0 || h.type != MSG_READ || h.kind == WIRE_REQUEST)
+        return 0;
+    for (unsigned i = 0; i < 2; i++) {
+        if (to == s.c->stores[i].node) {
+            answered_at[i] = sim_now(s.c->s) + SLOW_MS * NS_PER_MS;
+            return SLOW_MS * NS_PER_MS;
+        }
+    }
+    return 0;
+}
+
+static bool both_await_answers(struct cluster *c)
+{
+    return MIN(answered_at[0], answered_at[1]) > sim_now(c->s) + NS_PER_S;
+}
+
+static void read_further(struct actor *a)
+{
+    (void)a_read(a, open_file(a), FURTHER * BLOCK_SIZE, 1); /* If the block is corrupt, this waits for the third node. */
+}
+
+static void start_third_empty(void)
+{
+    sim_disk_erase(sim_node_disk(s.c->stores[2].node));
+    store_boot(&s.c->stores[2]);
+    scene_run(&s, 60000);
+}
+
+/* Makes the block lost. While two nodes try to repair it again, they may find @further corruption. Then the third loses its disk. */
+static bool third_is_replaced(bool further)
+{
+    uint64_t third;
+
+    begin();
+    third = cluster_store_of(s.c, s.c->stores[2].id);
+    flip(3);
+    run(1, fail_to_read, 250);
+    s.late = slow_repairs;
+    ck_assert(cluster_run(s.c, sim_now(s.c->s) + 60 * NS_PER_S, both_await_answers));
+    scene_run(&s, 100);
+    s.late = NULL;
+    for (unsigned i = 0; further && i < 2; i++)
+        flip_block(sim_node_disk(s.c->stores[i].node), "store", FURTHER);
+    sim_net_cut(s.c->s, s.c->clients[2].node, s.c->stores[2].node, true);
+    launch(2, read_further);
+    scene_run(&s, SLOW_MS + 100);
+    store_kill(&s.c->stores[2]);
+    start_third_empty();
+    return cluster_store_of(s.c, s.c->stores[2].id) != third;
+}
+
+START_TEST(a_loss_does_not_hold_up_a_replacement)
+{
+    ck_assert(third_is_replaced(false));
+}
+END_TEST
+
+START_TEST(corruption_during_a_repair_holds_up_a_replacement)
+{
+    ck_assert(!third_is_replaced(true));
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {reads_fail_at_once, reads_wait_for_a_silent_replica, truncation_masks_the_loss, snapshots_and_clones,
                                   dead_writer, dead_writer_and_lost_versions, truncation_clears_lost_versions, replication_changes,
-                                  a_waiting_read_gives_way_to_a_recall, a_waiting_partial_write_gives_way_to_a_recall};
+                                  a_waiting_read_gives_way_to_a_recall, a_waiting_partial_write_gives_way_to_a_recall,
+                                  a_loss_does_not_hold_up_a_replacement, corruption_during_a_repair_holds_up_a_replacement};
 
     return cases_run("lost", tests, ARRAY_SIZE(tests));
 }

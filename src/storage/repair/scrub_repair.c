@@ -51,6 +51,7 @@ struct patient {
     bool failed; /* and was not enough */
     bool lost;   /* All replicas have answered since the last corruption, and none could repair it. A later outage does not undo that. */
     bool disturbed; /* More may have become corrupt since the leader was asked, so its answer proves nothing. */
+    bool worsened;  /* More has become corrupt since the last heal began, which may not have asked the replicas about it. */
     uint64_t delay;
     uint64_t place[2]; /* its key in c->waiting: when it is due, and its turn, both big-endian; all zero if it is not there */
     uint64_t accepted_until; /* The operator has accepted the surviving versions for an attempt that starts before this time. */
@@ -227,11 +228,12 @@ static int heal(struct fiber *f, struct patient *p, bool idle, bool clean, bool 
 
     p->heal = (struct heal){.s = p->c->s, .key = p->key, .mode = HEAL_LOCAL, .unsettled = !idle, .idle = idle,
                             .clean = idle && clean, .accepted = accepted, .done = on_healed, .arg = f};
+    p->worsened = false;
     heal_start(&p->heal);
     r = fiber_await(f);
     p->tried = true;
     if (r == 0) /* The group still needs a survivor's node, until an administrator has accepted its replica. */
-        set_lost(p, p->heal.lost && !p->heal.unconfirmed);
+        set_lost(p, p->heal.lost && !p->heal.unconfirmed && !p->worsened);
     return r;
 }
 
@@ -442,6 +444,7 @@ void scrub_newly_damaged(struct storage_server *s, const struct chunk_key *key)
     if (p && !heal_is_recording(&p->heal)) {
         p->accepted_until = 0;
         p->heal.accepted = false;
+        p->worsened = true;
         p->c->checkpoint_wanted = p->c->checkpoint_wanted || p->failed; /* Only its first failure starts one otherwise. */
         set_lost(p, false);
     }
