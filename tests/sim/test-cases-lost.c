@@ -466,12 +466,40 @@ START_TEST(corruption_during_a_repair_holds_up_a_replacement)
 }
 END_TEST
 
+/* Two nodes have found that they have lost their index rows. They restart while the third is waiting without its disk. */
+START_TEST(an_untried_repair_holds_up_a_replacement)
+{
+    uint64_t third;
+
+    begin();
+    third = cluster_store_of(s.c, s.c->stores[2].id);
+    store_kill(&s.c->stores[2]);
+    for (unsigned i = 0; i < 2; i++) {
+        store_kill(&s.c->stores[i]);
+        lose_rows(sim_node_disk(s.c->stores[i].node), "store");
+        store_boot(&s.c->stores[i]);
+    }
+    launch(2, read_further);
+    scene_run(&s, 30000);
+    client_kill(&s.c->clients[2]);
+    for (unsigned i = 0; i < 2; i++)
+        store_kill(&s.c->stores[i]);
+    start_third_empty();
+    s.late = slow_repairs;
+    for (unsigned i = 0; i < 2; i++)
+        store_boot(&s.c->stores[i]);
+    scene_run(&s, 60000);
+    ck_assert_uint_eq(cluster_store_of(s.c, s.c->stores[2].id), third);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {reads_fail_at_once, reads_wait_for_a_silent_replica, truncation_masks_the_loss, snapshots_and_clones,
                                   dead_writer, dead_writer_and_lost_versions, truncation_clears_lost_versions, replication_changes,
                                   a_waiting_read_gives_way_to_a_recall, a_waiting_partial_write_gives_way_to_a_recall,
-                                  a_loss_does_not_hold_up_a_replacement, corruption_during_a_repair_holds_up_a_replacement};
+                                  a_loss_does_not_hold_up_a_replacement, corruption_during_a_repair_holds_up_a_replacement,
+                                  an_untried_repair_holds_up_a_replacement};
 
     return cases_run("lost", tests, ARRAY_SIZE(tests));
 }

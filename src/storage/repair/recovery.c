@@ -457,7 +457,8 @@ struct recovery_backlog recovery_backlog(const struct storage_server *s)
 {
     const struct recovery *r = s->recovery;
     const struct fragment_totals fragments = fragment_repair_totals(s);
-    struct recovery_backlog b = {.groups = r->n_want - r->n_drop, .chunks = groups_backlog(r) + fragments_awaited(&fragments)};
+    struct recovery_backlog b = {.groups = r->n_want - r->n_drop,
+                                 .chunks = groups_backlog(r) + scrub_untried(s) + fragments_awaited(&fragments)};
 
     count_table_pass(b.groups ? r->n_pgs : 0, 0);
     for (uint32_t i = 0; i < r->n_pgs && b.groups; i++)

@@ -49,7 +49,7 @@ struct scrub {
     uint64_t turns;           /* how often one has been put there */
     uint32_t n_healing, n_failed;
     uint32_t n_lost;     /* of the failed patients */
-    uint32_t *undecided; /* for each placement group, its failed patients that are not lost; NULL before the first */
+    uint32_t *undecided; /* for each placement group, its patients that do not count in n_lost; NULL before the first */
     struct loss_review losses;
     bool checkpoint_wanted;    /* A repair has failed since the last checkpoint that was requested for that reason. */
     uint64_t checkpoint_after; /* The next one is not requested before this time. */

@@ -94,16 +94,18 @@ static struct patient *first_waiting(const struct scrub *c)
     return p;
 }
 
-/* Adds @step to the totals that a failed patient counts in. */
-static void count_failure(const struct patient *p, int step)
+/* Adds @step to the totals that the patient counts in. */
+static void count_patient(const struct patient *p, int step)
 {
     struct scrub *c = p->c;
 
-    if (!p->failed)
-        return;
     if (!c->undecided)
         c->undecided = tc_calloc(c->s->map->pg_count, sizeof(*c->undecided));
     ASSERT(p->key.pg < c->s->map->pg_count);
+    if (!p->failed) {
+        c->undecided[p->key.pg] += (uint32_t)step;
+        return;
+    }
     c->n_failed += (uint32_t)step;
     *(p->lost ? &c->n_lost : &c->undecided[p->key.pg]) += (uint32_t)step;
     if (p->lost)
@@ -115,9 +117,9 @@ static void set_lost(struct patient *p, bool lost)
 {
     if (p->lost == lost)
         return;
-    count_failure(p, -1);
+    count_patient(p, -1);
     p->lost = lost;
-    count_failure(p, 1);
+    count_patient(p, 1);
 }
 
 static void patient_free(struct patient *p)
@@ -128,7 +130,7 @@ static void patient_free(struct patient *p)
     heal_cancel(&p->heal);
     ASSERT(c->n_healing >= p->busy && c->n_failed >= p->failed);
     c->n_healing -= p->busy;
-    count_failure(p, -1);
+    count_patient(p, -1);
     unschedule(p);
     if (c->losses.at == p)
         c->losses.at = p->hh.next;
@@ -178,6 +180,7 @@ static struct patient *patient_new(struct scrub *c, const struct chunk_key *key,
     p->file = file;
     HASH_ADD(hh, c->patients, key, sizeof(p->key), p);
     DL_APPEND(file->patients, p);
+    count_patient(p, 1);
     if (++file->n > (c->largest ? c->largest->n : 0))
         c->largest = file;
     return p;
@@ -201,8 +204,9 @@ static void later(struct patient *p, bool failed)
     c->n_healing--;
     p->busy = false;
     if (failed && !p->failed) {
+        count_patient(p, -1);
         p->failed = true;
-        count_failure(p, 1);
+        count_patient(p, 1);
         c->checkpoint_wanted = true; /* The journal does not record corruption, so a crash would hide it until the next scrub. */
         if (p->heal.lost)
             LOG_ERR("storage", "a block is lost or unconfirmed; tercet damaged names the file", "ino=%llu index=%u",
@@ -405,13 +409,13 @@ static struct patient *patient_find(const struct storage_server *s, const struct
     return p;
 }
 
-/* Returns NULL while the node is opening, or if there is no room. The next comparison or scrub then finds the chunk again. */
+/* Returns NULL while the node has no map, or if there is no room. The next comparison or scrub then finds the chunk again. */
 static struct patient *admit(struct storage_server *s, const struct chunk_key *key, bool accepted)
 {
     struct patient *p = patient_find(s, key);
     struct scrub *c = s->scrub;
 
-    if (!p && c)
+    if (!p && c && s->map && key->pg < s->map->pg_count)
         p = patient_new(c, key, accepted);
     if (!p)
         return NULL;
@@ -470,10 +474,15 @@ bool patients_are_acknowledged(struct fiber *f, struct scrub *c)
     return all;
 }
 
+uint32_t scrub_untried(const struct storage_server *s)
+{
+    return patients_count(s->scrub) - s->scrub->n_failed;
+}
+
 void scrub_list_lagging(const struct storage_server *s, struct lagging *to)
 {
     const struct scrub *c = s->scrub;
-    const uint32_t n = c->n_failed > c->n_lost ? s->map->pg_count : 0;
+    const uint32_t n = patients_count(c) > c->n_lost ? s->map->pg_count : 0;
 
     count_table_pass(n, 0);
     for (uint32_t i = 0; i < n && !to->overflow; i++) {

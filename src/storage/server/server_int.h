@@ -511,6 +511,7 @@ void scrub_newly_damaged(struct storage_server *s, const struct chunk_key *key);
 /* New corruption in these chunks ends an acknowledgement that covers them (PROTOCOL 4.18). */
 void losses_note_damage(struct storage_server *s, uint64_t ino, uint32_t first, uint32_t last);
 /* Adds the placement groups with a corrupt chunk that is neither repaired nor known to be lost. */
+uint32_t scrub_untried(const struct storage_server *s); /* the corrupt chunks whose first repair has not ended yet */
 void scrub_list_lagging(const struct storage_server *s, struct lagging *to);
 void handle_accept_chunks(struct request *q);
 /* Tries a corrupt chunk again at once, because it may have become repairable. */
