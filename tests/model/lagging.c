@@ -13,7 +13,7 @@
  * candidate can be stopped, replaced and rebuilt, unless an operator has to accept a surviving version first.
  *
  * Abstracted: corruption is found at once and saved. Writers, and bytes that become readable again, are left to lost.c, the operator's
- * approval to replace.c, and the deletion of a former replica to retire.c.
+ * approval to replace.c and newcomers.c, and the deletion of a former replica to retire.c.
  */
 #include "model/steps.h"
 
