@@ -251,10 +251,51 @@ START_TEST(replaced_disk_is_taken_back)
 }
 END_TEST
 
+/* ---- daemons at other addresses (tests/model/newcomers.c) ---- */
+
+static struct store *start_twin(struct scene *s, uint32_t id)
+{
+    struct store *twin = store_new(s->c);
+
+    twin->id = id;
+    store_boot(twin);
+    return twin;
+}
+
+/* The approved daemon has been stopped, and misses the whole time for which the node is back. */
+START_TEST(an_approval_ends_when_the_node_returns)
+{
+    struct scene s = {};
+    struct store *node, *twin;
+    uint64_t before;
+
+    ck_assert(start(&s, NULL));
+    node = &s.c->stores[0];
+    before = cluster_store_of(s.c, node->id);
+    store_kill(node);
+    twin = start_twin(&s, node->id);
+    scene_run(&s, 10000);
+    store_kill(twin);
+    scene_run(&s, 100);
+    cluster_say(s.c, node->id, STORE_REPLACE);
+    scene_run(&s, 1000);
+    store_boot(node);
+    scene_run(&s, 30000);
+    store_kill(node);
+    scene_run(&s, 10000);
+    store_boot(twin);
+    scene_run(&s, 10000);
+    ck_assert_uint_eq(cluster_store_of(s.c, node->id), before);
+    cluster_say(s.c, node->id, STORE_REPLACE);
+    scene_run(&s, 1000);
+    ck_assert_uint_ne(cluster_store_of(s.c, node->id), before);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {all_disks_unmounted, one_disk_unmounted, disk_mounted_late, one_disk_unmounted_beside_spares,
-                                   two_disks_unmounted, replaced_disk_is_taken_back};
+                                   two_disks_unmounted, replaced_disk_is_taken_back, an_approval_ends_when_the_node_returns};
 
     return cases_run("mounts", tests, ARRAY_SIZE(tests));
 }

@@ -43,7 +43,8 @@
 struct newcomer {
     uint64_t store;
     uint32_t node, wait;
-    bool granted; /* An operator has approved the replacement. */
+    bool granted; /* An operator has approved the replacement ... */
+    uint64_t granted_for; /* ... of this store, or 0 for a removed node. */
     bool corrupt; /* It stands in for the old node, whose corrupt files are still in its directory (PROTOCOL 4.15). */
     bool duplicate; /* The old node is running. */
     bool removed;   /* The old node has been removed or abandoned. */
@@ -168,12 +169,13 @@ static struct newcomer *newcomer_get(struct meta_server *s, const struct store_r
 
 static struct newcomer *newcomer_ask(struct meta_server *s, const struct store_register_req *req, bool duplicate)
 {
+    const struct fsm_store *old = fsm_store_of_node(s->fsm, req->node);
     struct newcomer *c = newcomer_get(s, req);
 
     if (!here(s, c) || c->duplicate != duplicate)
         c->since = env_now(s->env);
     c->duplicate = duplicate;
-    c->granted = c->granted && !duplicate; /* An approval does not outlast the return of the old node. */
+    c->granted = c->granted && !duplicate && c->granted_for == (old ? old->store : 0);
     c->asked_at = env_now(s->env);
     c->kinds = layout_count(fsm_groups(s->fsm).classes) ? "placement or holder" : "placement";
     return c;
@@ -510,7 +512,15 @@ int replacement_approve(struct meta_server *s, const struct node_admin_req *req)
     LOG_INFO("meta", "an administrator approved the replacement of a storage node", "node=%u store=%016llx endpoint=%s", req->node,
              (unsigned long long)(old ? old->store : 0), c->endpoint);
     c->granted = true;
+    c->granted_for = old ? old->store : 0;
     return 0;
+}
+
+/* An approval does not outlast the return of the old node, even if its newcomer is silent for all that time. */
+void replacement_note_beat(struct meta_server *s, uint32_t node)
+{
+    for (uint32_t i = 0; s->lead->newcomers && i < NEWCOMERS_MAX; i++)
+        s->lead->newcomers[i].granted = s->lead->newcomers[i].granted && s->lead->newcomers[i].node != node;
 }
 
 /* ---- status ---- */

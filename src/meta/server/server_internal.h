@@ -780,6 +780,7 @@ bool replaced_node_returns(struct meta_server *s, const struct request *q);
 int replacement_approve(struct meta_server *s, const struct node_admin_req *req);
 /* Remembers, for the status, that a daemon was refused because a running node has its ID. */
 void replacement_note_duplicate(struct meta_server *s, const struct store_register_req *req);
+void replacement_note_beat(struct meta_server *s, uint32_t node);
 void replacement_problems(struct meta_server *s, struct meta_status *d);
 void replacement_duplicates(struct meta_server *s, struct meta_status *d);
 

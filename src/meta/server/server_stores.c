@@ -328,6 +328,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     h->unrepaired = req->unrepaired;
     lagging_take_beat(h, req);
     losses_beat(s, h, req);
+    replacement_note_beat(s, st->node);
     for (uint32_t i = 0; i < SILENT_PEERS_MAX; i++)
         h->silent_peers[i] = i < req->silent_peers.n ? req->silent_peers.items[i] : 0;
     free(h->key_trouble);
