@@ -292,10 +292,31 @@ START_TEST(an_approval_ends_when_the_node_returns)
 }
 END_TEST
 
+/* Two new daemons have the same ID, and the second asks before the registration of the first has been applied. */
+START_TEST(simultaneous_daemons_do_not_replace_each_other)
+{
+    enum { ID = 9 };
+    struct scene s = {};
+
+    ck_assert(start(&s, NULL));
+    for (unsigned i = 0; i < s.c->opt.n_meta; i++) {
+        for (unsigned k = 0; k < s.c->opt.n_meta; k++)
+            sim_net_lag(s.c->s, s.c->members[i].node, s.c->members[k].node, 20 * NS_PER_MS);
+    }
+    (void)start_twin(&s, ID);
+    (void)start_twin(&s, ID);
+    scene_run(&s, 10000);
+    for (unsigned i = 3; i < 5; i++)
+        ck_assert_msg(!s.c->stores[i].refused && s.c->stores[i].server, "daemon %u has been replaced", i);
+    ck_assert_uint_ne(cluster_store_of(s.c, ID), 0);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {all_disks_unmounted, one_disk_unmounted, disk_mounted_late, one_disk_unmounted_beside_spares,
-                                   two_disks_unmounted, replaced_disk_is_taken_back, an_approval_ends_when_the_node_returns};
+                                   two_disks_unmounted, replaced_disk_is_taken_back, an_approval_ends_when_the_node_returns,
+                                   simultaneous_daemons_do_not_replace_each_other};
 
     return cases_run("mounts", tests, ARRAY_SIZE(tests));
 }

@@ -341,6 +341,23 @@ static bool removed_node_waits(struct meta_server *s, const struct request *q)
     return !c->granted;
 }
 
+/* The registrations of an unused ID are judged by the applied state, so the second of two entries in flight would replace the first. */
+static bool new_node_waits(struct meta_server *s, const struct request *q)
+{
+    const struct store_register_req *req = q->msg;
+
+    for (uint32_t i = 0; s->lead->newcomers && i < NEWCOMERS_MAX; i++) {
+        if (s->lead->newcomers[i].node == req->node && store_registering(s, s->lead->newcomers[i].store)) {
+            server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL);
+            return true;
+        }
+    }
+    if (removed_node_waits(s, q))
+        return true;
+    newcomer_ask(s, req, false)->wait = 0;
+    return false;
+}
+
 bool replacement_waits(struct meta_server *s, const struct request *q)
 {
     const struct store_register_req *req = q->msg;
@@ -353,7 +370,7 @@ bool replacement_waits(struct meta_server *s, const struct request *q)
     if (!req->empty || fsm_store(s->fsm, req->store))
         return false;
     if (!old)
-        return removed_node_waits(s, q);
+        return new_node_waits(s, q);
     c = newcomer_ask(s, req, false);
     describe(s, c, old, req);
     if (now - c->since < LOOK_NS) { /* Wait until the other nodes have been heard. */
