@@ -344,6 +344,26 @@ START_TEST(an_eviction_visits_one_client)
 }
 END_TEST
 
+/* A client keeps 4096 delegations. It is most expensive if each of them has a quota, and so a credit, of its own. */
+START_TEST(a_session_ends_with_all_its_credits)
+{
+    enum { DELEGATIONS = 4096 };
+    struct fsm_quota q;
+    uint64_t dir = 0;
+
+    begin(LEVEL_NOW);
+    for (unsigned i = 0; i < DELEGATIONS; i++) {
+        dir = make(INO_ROOT, numbered(i), S_IFDIR);
+        OK(APPLY(CMD_QUOTA, quota_req, .dir = dir, .mask = QUOTA_BYTES, .bytes = UINT64_C(1) << 40));
+    }
+    for (unsigned i = 0; i < DELEGATIONS; i++)
+        OK(APPLY(MSG_LEASE_GET_X, lease_get_req, .ctx = world_ctx(&w), .ino = dir - i, .want = LEASE_X, .takes_credit = true));
+    ck_assert(fsm_quota_of(w.f, dir, &q) && q.reserved > 0);
+    OK(COLD_STEP(w_expire(&w, w.session)));
+    ck_assert(fsm_quota_of(w.f, dir, &q) && q.reserved == 0 && !fsm_has_credit(w.f, dir));
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {operations_in_a_deep_tree,
@@ -352,7 +372,8 @@ int main(void)
                                   links_outside_a_quota_are_limited,
                                   an_earlier_release_has_made_more_links,
                                   extended_attributes_are_limited,
-                                  an_earlier_release_has_stored_more_attributes};
+                                  an_earlier_release_has_stored_more_attributes,
+                                  a_session_ends_with_all_its_credits};
     Suite *suite = suite_create("fsm-bounds");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

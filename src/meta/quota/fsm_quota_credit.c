@@ -17,6 +17,8 @@
 
 #include <utlist.h>
 
+#include "common/base/work.h"
+
 #define ROOM_FILES (4 * CREDIT_FILES) /* must be free for a new credit */
 #define REACH_PART 16384u             /* of the free bytes: a new file keeps its reach for a second, in which thousands are created */
 #define REACH_MAX (UINT64_C(256) << 10)
@@ -30,6 +32,16 @@ struct credit {
     uint64_t reach;
     bool closed;
     struct credit_dir *dirs;
+    struct credit_holder *holder;
+    struct credit *prev, *next; /* of the same session */
+    UT_hash_handle hh;
+};
+
+/* A session that has at least one credit. */
+struct credit_holder {
+    uint64_t session;
+    uint64_t rows; /* of its credits and their delegations */
+    struct credit *credits;
     UT_hash_handle hh;
 };
 
@@ -59,11 +71,27 @@ static struct credit_dir *dir_find(const struct fsm *f, uint64_t ino)
     return d;
 }
 
+static struct credit_holder *holder_find(const struct fsm *f, uint64_t session)
+{
+    struct credit_holder *h;
+
+    HASH_FIND(hh, f->quota->credit_holders, &session, sizeof(session), h);
+    return h;
+}
+
 static struct credit *credit_add(struct fsm *f, struct credit_key key, uint64_t reach, bool closed)
 {
+    struct credit_holder *h = holder_find(f, key.session);
     struct credit *c = tc_calloc(1, sizeof(*c));
 
-    *c = (struct credit){.key = key, .reach = reach, .closed = closed};
+    if (!h) {
+        h = tc_calloc(1, sizeof(*h));
+        h->session = key.session;
+        HASH_ADD(hh, f->quota->credit_holders, session, sizeof(h->session), h);
+    }
+    *c = (struct credit){.key = key, .reach = reach, .closed = closed, .holder = h};
+    DL_APPEND(h->credits, c);
+    h->rows++;
     HASH_ADD(hh, f->quota->credits, key, sizeof(key), c);
     f->quota->n_closed += closed;
     return c;
@@ -71,6 +99,13 @@ static struct credit *credit_add(struct fsm *f, struct credit_key key, uint64_t 
 
 static void credit_free(struct fsm *f, struct credit *c)
 {
+    struct credit_holder *h = c->holder;
+
+    DL_DELETE(h->credits, c);
+    if (--h->rows == 0) {
+        HASH_DEL(f->quota->credit_holders, h); // NOLINT(clang-analyzer-unix.Malloc,clang-analyzer-core.NullDereference): uthash
+        free(h);
+    }
     f->quota->n_closed -= c->closed;
     HASH_DEL(f->quota->credits, c); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
     free(c);
@@ -83,12 +118,14 @@ static void dir_add(struct fsm *f, struct credit *c, uint64_t ino)
     d->ino = ino;
     d->credit = c;
     DL_APPEND(c->dirs, d);
+    c->holder->rows++;
     HASH_ADD(hh, f->quota->credit_dirs, ino, sizeof(d->ino), d);
 }
 
 static void dir_free(struct fsm *f, struct credit *c, struct credit_dir *d)
 {
     DL_DELETE(c->dirs, d);
+    c->holder->rows--;
     HASH_DEL(f->quota->credit_dirs, d); // NOLINT(clang-analyzer-unix.Malloc,clang-analyzer-core.NullDereference): it does not follow uthash
     free(d);
 }
@@ -150,8 +187,10 @@ static int rows_load(struct fsm *f, struct key from, struct key to)
 }
 
 /* The sums are rebuilt rather than adjusted, because the quotas above a credit may have changed since it was granted. */
-static void credits_sum(struct fsm *f)
+void credits_sum(struct fsm *f)
 {
+    f->quota->credits_ended = false;
+    work_count(WORK_ITEMS, HASH_COUNT(f->quota->credits));
     for (uint32_t i = 0; i < f->quota->n; i++)
         f->quota->list[i].credits = f->quota->list[i].credit_bytes = 0;
     for (const struct credit *c = f->quota->credits; c; c = c->hh.next) {
@@ -297,7 +336,6 @@ static void credit_end(struct fsm *f, struct credit *c)
     }
     row_del(f, key_u64x2(TAB_CREDIT, c->key.session, c->key.dir));
     credit_free(f, c);
-    credits_sum(f);
 }
 
 void credit_return(struct fsm *f, uint64_t ino)
@@ -309,21 +347,28 @@ void credit_return(struct fsm *f, uint64_t ino)
         return;
     row_del(f, dir_key(ino));
     dir_free(f, c, d);
-    if (!c->dirs)
-        credit_end(f, c);
+    if (c->dirs)
+        return;
+    credit_end(f, c);
+    credits_sum(f);
 }
 
 void credits_session_ended(struct fsm *f, uint64_t session)
 {
-    struct credit *c, *tmp;
-
-    HASH_ITER (hh, f->quota->credits, c, tmp) {
-        if (c->key.session == session)
-            credit_end(f, c);
+    for (struct credit_holder *h; (h = holder_find(f, session));) {
+        credit_end(f, h->credits);
+        f->quota->credits_ended = true;
     }
 }
 
 /* ---- for the leader ---- */
+
+uint64_t fsm_session_end_rows(const struct fsm *f, uint64_t session)
+{
+    const struct credit_holder *h = holder_find(f, session);
+
+    return 3 + (h ? h->rows : 0); /* its own, its entry among the dead sessions, and the last use of its key */
+}
 
 bool fsm_has_credit(const struct fsm *f, uint64_t ino)
 {

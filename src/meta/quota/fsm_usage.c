@@ -244,6 +244,8 @@ void usage_finish(struct fsm *f)
     }
     if (f->quota->moves)
         quota_moved(f);
+    if (f->quota->credits_ended)
+        credits_sum(f);
     if (n_sums(f) > USAGE_SUMS_MAX)
         sums_tell(f);
     if (f->has_pending)

@@ -171,7 +171,10 @@ void credit_spend(struct fsm *f, const struct inode *dir, struct inode *made, ui
 bool credit_take_spent(struct fsm *f);
 /* Call this when the delegation of @ino ends. */
 void credit_return(struct fsm *f, uint64_t ino);
+/* The quotas count these credits until the end of the entry, which may end many sessions. */
 void credits_session_ended(struct fsm *f, uint64_t session);
+/* Returns the number of rows that the end of @session writes, at most. */
+uint64_t fsm_session_end_rows(const struct fsm *f, uint64_t session);
 
 /* ---- server_quota.c ---- */
 /* Handles an operator's request to set or remove a quota. */

@@ -30,6 +30,8 @@ struct quota_state {
     bool moves;         /* The entry being applied has moved or unlinked a non-empty directory. */
     struct credit *credits;
     struct credit_dir *credit_dirs;
+    struct credit_holder *credit_holders;
+    bool credits_ended;   /* The entry being applied has ended sessions with credits, which the quotas still count. */
     uint32_t n_closed;    /* the number of closed credits */
     bool spent;           /* the batch being applied has used a closed credit */
     uint64_t closed_file; /* the operation being applied from a batch says that this file is not open */
@@ -94,5 +96,7 @@ void charges_unload(struct fsm *f);
 void credits_close_below(struct fsm *f, uint64_t dir);
 /* Closes the credits whose directories have moved below another quota, and recomputes the sums. */
 void credits_moved(struct fsm *f);
+/* Recomputes how much the credits reserve in each quota. */
+void credits_sum(struct fsm *f);
 int credits_load(struct fsm *f);
 void credits_unload(struct fsm *f);
