@@ -536,7 +536,7 @@ START_TEST(retired_session)
     ck_assert_ptr_nonnull(lease_give(l, &a, N, LEASE_S, 0));
     lease_recall_x(l, NULL, 5, &c, RECALL_ALL, 1, 1, 0);
     before = work_done();
-    lease_session_retire(l, &c);
+    lease_session_retire(l, &c, NULL);
     ck_assert_uint_eq(work_done(), before + 2); /* for the recall */
     ck_assert(!c.recalls && !lease_recalls_of(&c, 5));
     ck_assert(!lease_any_ref(l, N - 1) && lease_sole(l, &a, N) && lease_find(l, &a, N));
@@ -596,7 +596,9 @@ START_TEST(many_recalls)
     lease_expire_caching(l, &a, 1001);
     lease_expire_caching(l, &a, 1002);
     ck_assert_uint_eq(op.waits, MANY - 2 * PER_BUDGET);
-    lease_session_retire(l, &a);
+    const struct work_budget budget = work_budget();
+
+    lease_session_retire(l, &a, &budget);
     ck_assert_uint_eq(op.waits, MANY - 3 * PER_BUDGET);
     ck_assert(lease_session_drain(l, &a, NULL));
     ck_assert_ptr_eq(lease_ready_next(l), &op);

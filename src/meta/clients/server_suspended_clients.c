@@ -66,20 +66,29 @@ void session_revoke_lease(struct meta_server *s, struct meta_session *x, uint64_
     session_take(s, x, &ino, 1);
 }
 
-void session_revoke_tick(struct meta_server *s, struct meta_session *x, uint64_t now)
+void session_revoke_tick(struct meta_server *s, struct meta_session *x)
 {
     uint64_t inos[TAKE_BATCH];
-    struct fsm_session f;
     uint32_t n = 0;
 
     for (const struct lease_recall *c = x->lease.recalls; c && n < TAKE_BATCH; c = c->next) {
         if (c->of_x && c->kind != RECALL_LOCKS)
             inos[n++] = c->ino;
     }
-    if (n == 0 && now - x->heard_at > TAKE_ALL_NS && fsm_session(s->fsm, x->lease.id, &f) && f.n_x > 0)
-        n = fsm_leases_of(s->fsm, x->lease.id, 0, inos, TAKE_BATCH);
     if (n)
         session_take(s, x, inos, n);
+}
+
+/* Takes the next part of everything that @x holds. */
+static void session_strip(struct meta_server *s, struct meta_session *x, const struct work_budget *budget)
+{
+    uint64_t inos[TAKE_BATCH];
+    struct fsm_session f;
+
+    if (!x->taking && session_may_suspend(s, x) && fsm_session(s->fsm, x->lease.id, &f) && f.n_x > 0)
+        session_take(s, x, inos, fsm_leases_of(s->fsm, x->lease.id, 0, inos, TAKE_BATCH));
+    if (x->lease.n_refs > 0)
+        lease_session_forget(s->lead->leases, &x->lease, budget);
 }
 
 static bool is_long_silent(const struct meta_session *x, uint64_t now)
@@ -108,8 +117,7 @@ static void expire_longest_silent(struct meta_server *s, uint64_t now, uint32_t 
     }
     ASSERT(n == n_silent);
     qsort(silent, n, sizeof(struct meta_session *), by_silence);
-    sessions_expire(s, silent, MIN(n - SILENT_MAX, EXPIRE_BATCH),
-                    "too many clients are unresponsive, and this one has been unresponsive the longest");
+    sessions_expire(s, silent, n - SILENT_MAX, "too many clients are unresponsive, and this one has been unresponsive the longest");
     free(silent);
 }
 
@@ -122,8 +130,8 @@ void sessions_silent_tick(struct meta_server *s, uint64_t now)
         if (!is_long_silent(x, now))
             continue;
         n++;
-        if (now - x->heard_at > TAKE_ALL_NS && x->lease.n_refs > 0 && work_left(&budget))
-            lease_session_forget(s->lead->leases, &x->lease, &budget);
+        if (now - x->heard_at > TAKE_ALL_NS && work_left(&budget))
+            session_strip(s, x, &budget);
     }
     if (n > SILENT_MAX)
         expire_longest_silent(s, now, n);

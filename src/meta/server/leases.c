@@ -518,12 +518,10 @@ static bool recalls_complete(struct leases *l, struct lease_recall *const *list,
     return !*list;
 }
 
-void lease_session_retire(struct leases *l, struct lease_session *s)
+void lease_session_retire(struct leases *l, struct lease_session *s, const struct work_budget *budget)
 {
-    struct work_budget budget = work_budget();
-
     if (!l->abandoned)
-        (void)recalls_complete(l, &s->recalls, &budget);
+        (void)recalls_complete(l, &s->recalls, budget);
     s->retired = true;
     l->n_retired++;
 }
@@ -541,7 +539,7 @@ bool lease_session_drain(struct leases *l, struct lease_session *s, const struct
 
 void lease_session_end(struct leases *l, struct lease_session *s)
 {
-    lease_session_retire(l, s);
+    lease_session_retire(l, s, NULL);
     (void)lease_session_drain(l, s, NULL);
 }
 

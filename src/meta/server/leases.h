@@ -158,10 +158,10 @@ void lease_session_init(struct leases *l, struct lease_session *s, bool fresh);
 /* Everything it held is gone, every recall of it completed. */
 void lease_session_end(struct leases *l, struct lease_session *s);
 /*
- * Has the same effect, but takes no time for the references, and at most one budget for the recalls. The memory of @s must stay until
+ * Has the same effect, but takes no time for the references, and at most @budget for the recalls. The memory of @s must stay until
  * lease_session_drain() has done the rest and returns true.
  */
-void lease_session_retire(struct leases *l, struct lease_session *s);
+void lease_session_retire(struct leases *l, struct lease_session *s, const struct work_budget *budget);
 bool lease_session_drain(struct leases *l, struct lease_session *s, const struct work_budget *budget);
 /*
  * Its S become O, generation n+1 begins: it has to send its list. Recalls of S complete, up to one budget. The others stay until they

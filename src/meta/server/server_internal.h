@@ -173,6 +173,7 @@ struct lead {
     struct meta_session *ended; /* those whose references are still being freed */
     struct meta_op *ops, *by_seq;
     unsigned n_ops;
+    unsigned n_expiring; /* sessions whose expiry is in the log; at most EXPIRE_BATCH */
     unsigned unasserted; /* old sessions whose list is still to come */
     bool grace;          /* until they have asserted, or their caching right has run out */
     bool settled;        /* every old session asserted or expired: reaping may begin */
@@ -584,9 +585,10 @@ bool lock_waits_look(struct meta_server *s, const struct lock_req *req, const st
 /* Silent for so long that it may be expired by whoever is held up by it. */
 uint64_t session_right_ns(const struct meta_server *s); /* silent for so long it uses nothing any more (PROTOCOL 2.7) */
 bool session_silent(const struct meta_server *s, const struct meta_session *x);
+/* Does nothing while too many sessions are expiring, or the log accepts no entry. The caller tries again if the reason persists. */
 void session_expire(struct meta_server *s, struct meta_session *x, const char *why);
 #define EXPIRE_BATCH 256u
-/* Expires up to EXPIRE_BATCH sessions, none of which is expiring yet, with one entry. */
+/* The same for as many of the first sessions in @list as fit into one entry. None of them may be expiring yet. */
 void sessions_expire(struct meta_server *s, struct meta_session *const *list, uint32_t n, const char *why);
 void keepalive(struct meta_server *s, const struct request *q);
 void leases_list(struct meta_server *s, const struct request *q);
@@ -793,7 +795,7 @@ void recovery_tick(struct meta_server *s);
 bool session_may_suspend(struct meta_server *s, const struct meta_session *x);
 void session_revoke_lease(struct meta_server *s, struct meta_session *x, uint64_t ino); /* X of it, if it has it */
 /* It is silent, and may use nothing any more: what others wait for is taken. */
-void session_revoke_tick(struct meta_server *s, struct meta_session *x, uint64_t now);
+void session_revoke_tick(struct meta_server *s, struct meta_session *x);
 void sessions_silent_tick(struct meta_server *s, uint64_t now); /* what silent sessions take up has a limit */
 
 /* ---- server_reap.c ---- */

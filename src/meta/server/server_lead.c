@@ -98,17 +98,18 @@ void session_asserted(struct meta_server *s, struct meta_session *x)
 }
 
 /* A session may have hundreds of thousands of references, which sessions_drain() frees later. */
-static void session_retire(struct lead *l, struct meta_session *x)
+static void session_retire(struct lead *l, struct meta_session *x, const struct work_budget *budget)
 {
     HASH_DEL(l->sessions, x);
-    lease_session_retire(l->leases, &x->lease);
+    l->n_expiring -= x->expiring;
+    lease_session_retire(l->leases, &x->lease, budget);
     free(TAKE(x->stats));
     LL_PREPEND2(l->ended, x, next_ended);
 }
 
-static void session_gone(struct meta_server *s, struct meta_session *x)
+static void session_gone(struct meta_server *s, struct meta_session *x, const struct work_budget *budget)
 {
-    session_retire(s->lead, x);
+    session_retire(s->lead, x, budget);
     session_asserted(s, x);
 }
 
@@ -132,16 +133,20 @@ bool session_silent(const struct meta_server *s, const struct meta_session *x)
 void sessions_expire(struct meta_server *s, struct meta_session *const *list, uint32_t n, const char *why)
 {
     struct dead_session dead[EXPIRE_BATCH];
-    struct cmd_sessions cmd = {.sessions = {dead, n}};
+    struct cmd_sessions cmd = {.sessions = {dead, 0}};
+    struct work_budget entry = work_budget_exact();
 
-    ASSERT(n <= EXPIRE_BATCH);
-    for (uint32_t i = 0; i < n; i++)
-        dead[i] = (struct dead_session){list[i]->lease.id, list[i]->incarnation};
-    if (internal_propose(s, CMD_SESSION_EXPIRE, &cmd_sessions_schema, &cmd, NULL, NULL) < 0)
+    for (uint32_t i = 0; i < MIN(n, EXPIRE_BATCH - s->lead->n_expiring) && work_left(&entry); i++) {
+        dead[cmd.sessions.n++] = (struct dead_session){list[i]->lease.id, list[i]->incarnation};
+        work_spend(&entry, WORK_ROWS, fsm_session_end_rows(s->fsm, list[i]->lease.id));
+    }
+    if (!cmd.sessions.n || internal_propose(s, CMD_SESSION_EXPIRE, &cmd_sessions_schema, &cmd, NULL, NULL) < 0)
         return;
-    for (uint32_t i = 0; i < n; i++) {
+    for (uint32_t i = 0; i < cmd.sessions.n; i++) {
         struct meta_session *x = list[i];
 
+        ASSERT(!x->expiring);
+        s->lead->n_expiring++;
         x->expiring = true;
         s->n.expired++;
         event_client(s, x->lease.id, session_is_evicting(s, x) ? "was evicted; any writes that it had not flushed are discarded"
@@ -214,7 +219,7 @@ static void past_lead_add(struct meta_server *s, struct lead *l)
 
     leases_abandon(l->leases);
     while (l->sessions)
-        session_retire(l, l->sessions);
+        session_retire(l, l->sessions, NULL);
     *p = (struct past_lead){.leases = TAKE(l->leases), .ended = TAKE(l->ended)};
     LL_PREPEND(s->past_leads, p);
 }
@@ -264,7 +269,7 @@ void lead_end(struct meta_server *s)
 
 /* ---- what entries changed ---- */
 
-static void effect(struct meta_server *s, const struct fsm_effect *e, const struct fsm_result *res)
+static void effect(struct meta_server *s, const struct fsm_effect *e, const struct work_budget *budget)
 {
     struct leases *ls = s->lead->leases;
     struct meta_session *x = NULL;
@@ -273,7 +278,6 @@ static void effect(struct meta_server *s, const struct fsm_effect *e, const stru
     if (e->kind <= FSM_X_ENDED || (e->kind >= FSM_SESSION_OPENED && e->kind <= FSM_SESSION_FENCED) ||
         e->kind == FSM_LOCKS_ENDED)
         x = lead_session(s, e->session);
-    (void)res;
     switch ((enum fsm_effect_kind)e->kind) {
     case FSM_X_GRANTED:
         if (x)
@@ -290,7 +294,7 @@ static void effect(struct meta_server *s, const struct fsm_effect *e, const stru
         break;
     case FSM_SESSION_ENDED:
         if (x)
-            session_gone(s, x);
+            session_gone(s, x, budget);
         break;
     case FSM_SESSION_FENCED:
         if (x) {
@@ -339,8 +343,10 @@ static void effect(struct meta_server *s, const struct fsm_effect *e, const stru
 
 void lead_effects(struct meta_server *s, const struct fsm_result *res)
 {
+    const struct work_budget budget = work_budget(); /* for the recalls of all the sessions that the entry has ended */
+
     for (uint32_t i = 0; i < res->n_effects; i++)
-        effect(s, &res->effects[i], res);
+        effect(s, &res->effects[i], &budget);
 }
 
 /* ---- keepalives, lists ---- */
@@ -565,13 +571,17 @@ static bool leases_lapsed(struct meta_server *s, const struct meta_session *x, u
     return now > x->lease.caching_until && now - x->heard_at > session_right_ns(s) && (session_may_suspend(s, x) || session_silent(s, x));
 }
 
-static void session_tick(struct meta_server *s, struct meta_session *x, uint64_t now)
+/* All sessions share @lapsed for giving up their leases. What it does not cover is left for the next tick. */
+static void session_tick(struct meta_server *s, struct meta_session *x, uint64_t now, struct work_budget *lapsed)
 {
+    uint64_t before = work_done();
     uint32_t share = WORK_BUDGET / MAX(HASH_COUNT(s->lead->sessions), 1U) + 1; /* Later ticks check the other recalls. */
 
     if (x->expiring)
         return;
-    lease_expire_caching(s->lead->leases, &x->lease, now);
+    if (work_left(lapsed))
+        lease_expire_caching(s->lead->leases, &x->lease, now);
+    work_spend(lapsed, WORK_ITEMS, work_done() - before);
     if ((leases_lapsed(s, x, now) || !TC_RULE(EVICT_WINDOW)) && session_is_evicting(s, x)) {
         session_expire(s, x, "evicted by an administrator");
         return;
@@ -584,8 +594,10 @@ static void session_tick(struct meta_server *s, struct meta_session *x, uint64_t
         session_expire(s, x, "unresponsive for too long");
         return;
     }
-    if (now - x->heard_at > session_right_ns(s) && session_may_suspend(s, x))
-        session_revoke_tick(s, x, now);
+    before = work_done();
+    if (work_left(lapsed) && now - x->heard_at > session_right_ns(s) && session_may_suspend(s, x))
+        session_revoke_tick(s, x);
+    work_spend(lapsed, WORK_ITEMS, work_done() - before);
     for (uint32_t i = 0; i < MIN(x->lease.n_recalls, share); i++) {
         struct lease_recall *c = lease_recall_next(&x->lease);
 
@@ -641,6 +653,7 @@ void lead_awake(struct meta_server *s)
 
 void lead_tick(struct meta_server *s)
 {
+    struct work_budget lapsed = work_budget_exact();
     uint64_t now = env_now(s->env);
     struct meta_session *x, *tmp;
 
@@ -657,7 +670,7 @@ void lead_tick(struct meta_server *s)
     step_part(STEP_TASK, "sessions");
     HASH_ITER(hh, s->lead->sessions, x, tmp)
     {
-        session_tick(s, x, now);
+        session_tick(s, x, now, &lapsed);
     }
     sessions_silent_tick(s, now);
     ended_sessions_tick(s, now);
