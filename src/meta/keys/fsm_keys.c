@@ -11,6 +11,7 @@
  */
 #include "common/auth/keylist.h"
 #include "common/base/test_rules.h"
+#include "common/base/work.h"
 #include "meta/fsm/fsm_int.h"
 
 void keys_open(struct fsm *f)
@@ -82,15 +83,33 @@ static void used_forget(struct fsm *f, const struct cluster_keys *next)
     }
 }
 
-static void sessions_end(struct fsm *f)
+/* Returns @s or the next live session after it whose key is revoked, or NULL. */
+static struct session *revoked_session(const struct fsm *f, struct session *s)
 {
-    struct session *s, *tmp;
-
-    HASH_ITER (hh, f->sessions, s, tmp) {
+    for (; s && TC_RULE(KEY_ENDS_SESSIONS); s = s->next) {
         const struct key_info *k = keys_find(f, s->key);
 
-        if (k && k->revoked && s->state == FSM_SESSION_LIVE && TC_RULE(KEY_ENDS_SESSIONS))
-            session_end(f, s, FSM_SESSION_EXPIRED);
+        work_count(WORK_ITEMS, 1);
+        if (k && k->revoked)
+            return s;
+    }
+    return NULL;
+}
+
+bool fsm_keys_revoking(const struct fsm *f)
+{
+    return revoked_session(f, f->live) != NULL;
+}
+
+/* From LEVEL_POSIX, the leader repeats the entry for the sessions that one budget does not cover. */
+static void sessions_end(struct fsm *f)
+{
+    struct work_budget budget = work_budget_exact();
+
+    for (struct session *s, *next = f->live; (fsm_level(f) < LEVEL_POSIX || work_left(&budget)) && (s = revoked_session(f, next));) {
+        next = s->next;
+        work_spend(&budget, WORK_ROWS, fsm_session_end_rows(f, s->id));
+        session_end(f, s, FSM_SESSION_EXPIRED);
     }
 }
 

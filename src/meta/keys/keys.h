@@ -25,6 +25,8 @@ void keys_first(struct fsm *f);
 /* Returns NULL if @id is unknown, 0 or KEY_OF_SERVERS. */
 const struct key_info *keys_find(const struct fsm *f, uint64_t id);
 int op_keys(struct fsm *f, const struct cluster_keys *cmd);
+/* Returns whether a revoked key still has a live session. It visits all live sessions. */
+bool fsm_keys_revoking(const struct fsm *f);
 /* Records the current time as the last use of @key. It is called when a session of that key ends. */
 void key_used(struct fsm *f, uint64_t key);
 /* Records the first inode number after a counter bump (PROTOCOL 1.10), which fsm_bump_ino() returns. */

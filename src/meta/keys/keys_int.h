@@ -14,6 +14,7 @@ struct keys_server {
     uint32_t op, ended;
     uint64_t key;
     struct waiter waiter;
+    uint64_t settled_term; /* In this term, the leader has found that no revocation is incomplete. */
 
     uint64_t stranger_at, raft_plain_at; /* when an unauthenticated request was last logged, and such a Raft message last seen */
     uint64_t claims;          /* the key to put into the leader's own entry that assigns a session to it; 0: none */

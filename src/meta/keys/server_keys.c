@@ -635,6 +635,28 @@ static uint32_t sessions_of(struct meta_server *s, uint64_t key)
     return n;
 }
 
+/*
+ * Proposes the key list again if a revoked key still has sessions, because each such entry ends some of them. Returns 1 if it has done so,
+ * and 0 if none is left.
+ */
+static int revocation_continue(struct meta_server *s, void (*then)(struct meta_server *s, int status))
+{
+    struct cluster_keys l = *fsm_keys(s->fsm);
+
+    s->keys->settled_term = fsm_keys_revoking(s->fsm) ? 0 : s->lead->term;
+    if (s->keys->settled_term)
+        return 0;
+    l.version++;
+    return proposal_submit(s, &s->lead->key_change, CMD_KEYS, &cluster_keys_schema, &l, then) < 0 ? -TC_E_AGAIN : 1;
+}
+
+/* Completes a revocation that has no requester, because an earlier leader began it or the log did not accept its next entry. */
+static void revocation_resume(struct meta_server *s, int status)
+{
+    if (status == 0 && s->keys->settled_term != s->lead->term && !s->lead->key_change.in_flight)
+        (void)revocation_continue(s, revocation_resume); /* or with the next tick */
+}
+
 static void applied(struct meta_server *s, int status)
 {
     struct rights r = rights_now(s);
@@ -642,6 +664,10 @@ static void applied(struct meta_server *s, int status)
     struct key_admin_res res = {.ended = s->keys->ended};
     uint8_t value[ENV_KEY_BYTES];
 
+    if (status == 0 && s->keys->op == KEY_REVOKE)
+        status = revocation_continue(s, applied);
+    if (status > 0)
+        return;
     if (status == 0 && k) {
         res.has_key = true;
         res.key = *k;
@@ -683,7 +709,8 @@ void key_admin(struct meta_server *s, const struct request *q)
         list(s, q);
         return;
     }
-    if (s->lead->key_change.in_flight) {
+    revocation_resume(s, 0); /* Another change could forget the revoked key, and its sessions would then stay. */
+    if (s->lead->key_change.in_flight || s->keys->settled_term != s->lead->term) {
         refuse(s, q, -TC_E_AGAIN, "another key change is in progress; try again");
         return;
     }
@@ -729,6 +756,8 @@ void keys_tick(struct meta_server *s)
     if (!state_known(s)) /* A new server must not decide yet, and one whose state is being rebuilt continues as before. */
         return;
     rotation_tick(s);
+    if (server_ready(s) && !fsm_loading(s->fsm))
+        revocation_resume(s, 0);
     r = rights_now(s);
     env_open_to(s->env, r.plaintext == PLAINTEXT_EVERYWHERE);
     if (r.plaintext == PLAINTEXT_NEVER)
