@@ -229,7 +229,7 @@ test('test-fsm-random',
 meta_world_lib = static_library('meta_world', 'meta-world.c', 'row-count.c', include_directories: tests_inc,
   dependencies: [check_dep, meta_dep])
 foreach name : ['test-meta-server', 'test-meta-rules', 'test-meta-writeback', 'test-meta-snapshot', 'test-meta-quota',
-    'test-meta-trash', 'test-meta-cleanup', 'test-feature-level', 'test-keys']
+    'test-meta-trash', 'test-meta-cleanup', 'test-meta-bounds', 'test-feature-level', 'test-keys']
   test(name,
     executable(name, name + '.c', link_with: [meta_world_lib, op_batch_lib], include_directories: include_directories('..'),
       dependencies: [check_dep, meta_dep, sim_dep]),

@@ -1,0 +1,243 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Tests that the metadata servers stay within the limit of a step when thousands of sessions end at once (PROTOCOL 9.10). The simulator
+ * aborts a step that exceeds it. Times are simulated.
+ */
+#include <stdio.h>
+
+#include "common/base/log.h"
+#include "common/base/work.h"
+#include "meta/quota/quota.h"
+#include "unit/meta-crowd.h"
+
+enum { SESSIONS = 10000 };
+
+static void begin(void)
+{
+    session_idle_ms = UINT64_C(2000) * 3600;
+    setup();
+    while (meta_server_level(members[leader()].server, LEVEL_NOW) < 0)
+        sim_run_until(s, in_ms(100));
+}
+
+static void end(void)
+{
+    sim_run_until(s, in_ms(200));
+    for (unsigned i = 0; i < MEMBERS; i++) {
+        if (members[i].server)
+            ck_assert_uint_eq(fsm_state_hash(meta_server_fsm(members[i].server)), fsm_state_hash(state()));
+    }
+    teardown();
+}
+
+static void restart(void)
+{
+    for (unsigned i = 0; i < MEMBERS; i++)
+        member_kill(i);
+    for (unsigned i = 0; i < MEMBERS; i++)
+        member_start(i);
+    ck_assert(sim_run(s, in_ms(10000), has_leader, NULL));
+    only = leader();
+}
+
+static const char *numbered(unsigned i)
+{
+    static char name[16];
+
+    (void)snprintf(name, sizeof name, "%u", i);
+    return name;
+}
+
+/* ---- sessions ---- */
+
+static bool few_are_live(void *arg)
+{
+    return leader() >= 0 && fsm_session_counts(state()).live <= *(const uint64_t *)arg;
+}
+
+START_TEST(idle_sessions_expire_in_steps)
+{
+    uint64_t live = SESSIONS;
+
+    sessions_open(SESSIONS);
+    session_idle_ms = 5000;
+    restart(); /* The new leader has heard of all of them at the same moment. */
+    ck_assert(sim_run(s, in_ms(6000), few_are_live, &live));
+    sim_run_until(s, in_ms(10));
+    ck_assert_uint_gt(fsm_session_counts(state()).live, SESSIONS / 2);
+    live = CLIENTS;
+    ck_assert(sim_run(s, in_ms(3000), few_are_live, &live));
+    ck_assert(fsm_session_live(state(), A->session) && fsm_session_live(state(), B->session));
+}
+END_TEST
+
+/* Makes A send its next requests as the first ones of @session. */
+static void act_as(uint64_t session)
+{
+    A->session = session;
+    A->seq = 0;
+    A->silent = true;
+}
+
+/* Creates @n inodes in @dir, with write leases or delegations. */
+static void make_leased(uint64_t dir, uint32_t type, unsigned n)
+{
+    static unsigned made;
+
+    for (unsigned i = 1; i <= n; i++) {
+        struct make_req req = {.ctx.watermark = A->seq - (i - 1) % WINDOW, .parent = dir, .name = wire_str_of(numbered(made++)),
+                               .mode = type | 0755, .want = LEASE_X, .takes_credit = true};
+        struct entry_res res;
+
+        expect(A, post(A, MSG_MAKE, &make_req_schema, &req));
+        if (i % WINDOW == 0 || i == n) {
+            ck_assert_int_eq(await_answer(A, &entry_res_schema, &res, 3000), 0);
+            ck_assert(res.has_grant && res.grant.kind == LEASE_X);
+        }
+    }
+}
+
+static uint64_t dir_with_quota(void)
+{
+    struct make_req req = {.parent = INO_ROOT, .name = wire_str_of("quota"), .mode = S_IFDIR | 0755};
+    struct quota_req quota = {.mask = QUOTA_FILES, .files = 100000000};
+    struct entry_res res;
+    int r;
+
+    A->level = B->level = LEVEL_NOW;
+    sim_run_until(s, in_ms(600));
+    ck_assert_int_eq(ASK(B, MSG_MAKE, make_req, req, entry_res, &res), 0);
+    quota.dir = res.attr.ino;
+    while ((r = ASK(B, MSG_QUOTA, quota_req, quota, empty_msg, NULL)) == -TC_E_AGAIN)
+        sim_run_until(s, in_ms(100));
+    ck_assert_int_eq(r, 0);
+    return quota.dir;
+}
+
+/* Each of these has as many delegations below a quota as a client keeps, and each delegation has a row. */
+START_TEST(silent_sessions_return_their_credits)
+{
+    enum { HOLDERS = 5, DELEGATIONS = 4096, SILENT_MAX = 1000 };
+    const uint64_t dir = dir_with_quota();
+    uint64_t live = CLIENTS + SILENT_MAX;
+
+    sessions_open(SILENT_MAX + HOLDERS);
+    for (unsigned i = 1; i <= HOLDERS; i++) {
+        act_as(CLIENTS + i);
+        make_leased(dir, S_IFDIR, DELEGATIONS);
+    }
+    A->session = 1;
+    A->silent = false;
+    leader_change();
+    ck_assert(fsm_has_credit(state(), dir + 1));
+    ck_assert(sim_run(s, in_ms(302000), few_are_live, &live));
+    for (uint64_t i = 1; i <= (uint64_t)HOLDERS * DELEGATIONS; i++)
+        ck_assert(!fsm_has_credit(state(), dir + i));
+}
+END_TEST
+
+static bool nothing_is_leased(void *arg TC_UNUSED)
+{
+    struct fsm_session f = {0};
+
+    while (fsm_session_next(state(), f.id, &f)) {
+        if (f.n_x)
+            return false;
+    }
+    return true;
+}
+
+/* After an hour, the leader revokes all write leases of a suspended client. */
+START_TEST(suspended_clients_lose_their_leases_in_steps)
+{
+    enum { SUSPENDED = 300, FILES = 64 };
+
+    only = leader();
+    for (unsigned i = 1; i <= SUSPENDED; i++) {
+        struct session_open_req req = {.nonce = 5000 + i, .client = wire_str_of("laptop"), .level = LEVEL_NOW};
+        struct session_open_res res;
+
+        ck_assert_int_eq(ASK(A, MSG_SESSION_OPEN, session_open_req, req, session_open_res, &res), 0);
+        act_as(res.session);
+        make_leased(INO_ROOT, S_IFREG, FILES);
+    }
+    leader_change();
+    sim_run_until(s, in_ms(3599000));
+    ck_assert(!nothing_is_leased(NULL));
+    ck_assert(sim_run(s, in_ms(5000), nothing_is_leased, NULL));
+    ck_assert_uint_eq(fsm_session_counts(state()).live, CLIENTS + SUSPENDED);
+}
+END_TEST
+
+static int key_change(uint32_t op, struct key_admin_res *res)
+{
+    struct key_admin_req req = {.op = op, .name = wire_str_of("fleet"), .flags = KEY_WRITE};
+    int r;
+
+    while ((r = ASK(B, MSG_KEY_ADMIN, key_admin_req, req, key_admin_res, res)) == -TC_E_AGAIN)
+        sim_run_until(s, in_ms(10));
+    return r;
+}
+
+static void sessions_open_with_key(void)
+{
+    const struct env_sender server = {.kind = SENDER_SERVER};
+    struct key_admin_res res;
+
+    for (unsigned i = 0; i < MEMBERS; i++)
+        sim_node_set_key(members[i].node, server);
+    sim_node_set_key(B->node, server);
+    ck_assert_int_eq(key_change(KEY_ADD, &res), 0);
+    A->silent = true;
+    sim_node_set_key(A->node, (struct env_sender){.kind = SENDER_CLIENT, .key = res.key.id, .generation = 1});
+    sessions_open(SESSIONS);
+}
+
+START_TEST(a_revocation_returns_when_all_sessions_have_ended)
+{
+    struct key_admin_res res;
+
+    sessions_open_with_key();
+    ck_assert_int_eq(key_change(KEY_REVOKE, &res), 0);
+    ck_assert_uint_eq(res.ended, SESSIONS);
+    ck_assert_uint_eq(fsm_session_counts(state()).live, CLIENTS);
+}
+END_TEST
+
+START_TEST(the_next_leader_completes_a_revocation)
+{
+    struct key_admin_req req = {.op = KEY_REVOKE, .name = wire_str_of("fleet")};
+    uint64_t live = SESSIONS;
+
+    sessions_open_with_key();
+    (void)post(B, MSG_KEY_ADMIN, &key_admin_req_schema, &req);
+    ck_assert(sim_run(s, in_ms(1000), few_are_live, &live));
+    member_kill((unsigned)leader());
+    ck_assert(sim_run(s, in_ms(5000), has_leader, NULL));
+    ck_assert_uint_gt(fsm_session_counts(state()).live, CLIENTS);
+    live = CLIENTS;
+    ck_assert(sim_run(s, in_ms(1000), few_are_live, &live));
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *const tests[] = {idle_sessions_expire_in_steps,
+                                  silent_sessions_return_their_credits,
+                                  suspended_clients_lose_their_leases_in_steps,
+                                  a_revocation_returns_when_all_sessions_have_ended,
+                                  the_next_leader_completes_a_revocation};
+    Suite *suite = suite_create("meta-bounds");
+    TCase *all = tcase_create("all");
+    SRunner *runner = srunner_create(suite);
+
+    log_setup(LOG_LEVEL_ERR, 2);
+    tcase_add_checked_fixture(all, begin, end);
+    tcase_set_timeout(all, 120);
+    for (size_t i = 0; i < ARRAY_SIZE(tests); i++)
+        tcase_add_test(all, tests[i]);
+    suite_add_tcase(suite, all);
+    srunner_run_all(runner, CK_ENV);
+    srunner_free(runner);
+    return 0;
+}
