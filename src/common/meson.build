@@ -106,6 +106,6 @@ common_dep = declare_dependency(link_with: common_lib, include_directories: src_
 
 # The status documents are a library of their own, so that clients need no JSON library.
 status_lib = static_library('tc_status', files('status/problems.c', 'status/status.c', 'status/status_released.c', 'status/table.c',
-  'status/disk_monitor.c', 'status/holder_sets.c', 'status/loop_status.c', 'status/notify_ledger.c'),
+  'status/table_text.c', 'status/disk_monitor.c', 'status/holder_sets.c', 'status/loop_status.c', 'status/notify_ledger.c'),
   dependencies: [common_dep, jansson_dep])
 status_dep = declare_dependency(link_with: status_lib, dependencies: [common_dep, jansson_dep])

@@ -5,6 +5,7 @@
  * their values, except for the wording of suggested actions. Run it from the root of the source tree, or set TC_GOLDEN_DIR.
  */
 #include <check.h>
+#include <math.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -110,6 +111,28 @@ static void assert_derived(const json_t *recording, const char *key, json_t *got
     json_decref(got);
 }
 
+/* Servers write text directly, and must produce what jansson makes of the same document. */
+static void assert_same_text(const struct status_schema *schema, const void *object)
+{
+    json_t *json = status_write(schema, object, STATUS_ALWAYS);
+    char *expected = json_dumps(json, JSON_COMPACT), *text = status_write_text(schema, object, STATUS_ALWAYS);
+
+    ck_assert(strcmp(text, expected) == 0);
+    free(text);
+    free(expected);
+    json_decref(json);
+}
+
+START_TEST(unusual_values_as_text)
+{
+    static const char *const names[] = {NULL, "", "plain", "a\"b", "a\\b", "a\nb", "a\x7f", "caf\xc3\xa9", "caf\xe9"};
+
+    for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+        assert_same_text(status_mount_schema(), &(struct status_mount){.client = names[i], .silent_ms = UINT64_MAX >> i});
+    assert_same_text(status_node_schema(), &(struct status_node){.time = {.present = true, .offset = INFINITY, .error = 0.1}});
+}
+END_TEST
+
 static void assert_round_trip(const struct status_schema *schema, json_t *reply)
 {
     void *parsed = tc_calloc(1, schema->size);
@@ -120,6 +143,7 @@ static void assert_round_trip(const struct status_schema *schema, json_t *reply)
     written = status_write(schema, parsed, STATUS_ALWAYS);
     assert_covers(written, reply, "the reply");
     ck_assert(json_equal(written, reply));
+    assert_same_text(schema, parsed);
     json_decref(written);
     status_pool_fini(&pool);
     free(parsed);
@@ -421,6 +445,7 @@ int main(void)
     tcase_set_timeout(tc, 60);
     tcase_add_loop_test(tc, round_trip, 0, (int)ARRAY_SIZE(recordings));
     tcase_add_loop_test(tc, derived_documents, 0, (int)ARRAY_SIZE(recordings));
+    tcase_add_test(tc, unusual_values_as_text);
     tcase_add_test(tc, newer_server);
     tcase_add_loop_test(tc, older_server, 0, (int)ARRAY_SIZE(released_texts));
     tcase_add_test(tc, many_nodes_down);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The parser and the writer that interpret the field tables of table.h. */
-#include "common/status/table.h"
+#include "common/status/table_int.h"
 
 #include <inttypes.h>
 
@@ -8,12 +8,11 @@
 
 #define MEMBER(type, object, offset) (*(type *)((const char *)(object) + (offset)))
 
-/* The layout that every object begins with, and that of every list. */
+/* The layout that every object begins with. */
 struct header {
     json_t *json;
     bool present;
 };
-struct list STATUS_LIST_OF(char);
 
 /* ---- memory ---- */
 
@@ -115,7 +114,7 @@ static size_t item_size(const struct status_field *f)
 
 static const char *parse_list(const struct status_field *f, const json_t *value, struct status_pool *pool, void *member)
 {
-    struct list list = {.n = json_array_size(value)};
+    struct status_list list = {.n = json_array_size(value)};
     const char *invalid = NULL;
 
     if (list.n)
@@ -241,15 +240,15 @@ static json_t *write_items(const struct status_field *f, const void *member)
     return array;
 }
 
-static struct list list_at(const void *member)
+struct status_list status_list_at(const void *member)
 {
-    struct list list;
+    struct status_list list;
 
     memcpy(&list, member, sizeof list);
     return list;
 }
 
-static json_t *write_field(const struct status_field *f, const void *object)
+json_t *status_field_json(const struct status_field *f, const void *object)
 {
     const void *member = (const char *)object + f->at;
 
@@ -273,7 +272,7 @@ static json_t *write_field(const struct status_field *f, const void *object)
     case STATUS_TYPE_object:
         return status_write(f->of(), member, STATUS_ALWAYS);
     case STATUS_TYPE_list:
-        return status_write_list(f->of(), list_at(member).items, list_at(member).n);
+        return status_write_list(f->of(), status_list_at(member).items, status_list_at(member).n);
     case STATUS_TYPE_raw:
         return *(json_t *const *)member ? json_incref(*(json_t *const *)member) : json_null();
     case STATUS_TYPE_bits:
@@ -312,30 +311,26 @@ static bool is_set(const struct status_field *f, const void *member)
     case STATUS_TYPE_numbers:
         break;
     }
-    return list_at(member).n != 0;
+    return status_list_at(member).n != 0;
+}
+
+bool status_field_is_written(const struct status_field *f, const void *object, enum status_when writer)
+{
+    bool parsed = MEMBER(json_t *, object, offsetof(struct header, json)) != NULL;
+
+    ASSERT(writer < STATUS_OPTIONAL);
+    return MEMBER(bool, object, f->has_at) || (!parsed && (f->when <= writer || is_set(f, (const char *)object + f->at)));
 }
 
 json_t *status_write(const struct status_schema *schema, const void *object, enum status_when writer)
 {
-    bool parsed = MEMBER(json_t *, object, offsetof(struct header, json)) != NULL;
     json_t *json = json_object();
 
-    ASSERT(writer < STATUS_OPTIONAL);
     for (const struct status_field *f = schema->fields; f < schema->fields + schema->n; f++) {
-        if (MEMBER(bool, object, f->has_at) || (!parsed && (f->when <= writer || is_set(f, (const char *)object + f->at))))
-            json_object_set_new_nocheck(json, f->key, write_field(f, object));
+        if (status_field_is_written(f, object, writer))
+            json_object_set_new_nocheck(json, f->key, status_field_json(f, object));
     }
     return json;
-}
-
-char *status_write_text(const struct status_schema *schema, const void *object, enum status_when writer)
-{
-    json_t *json = status_write(schema, object, writer);
-    char *text = json_dumps(json, JSON_COMPACT);
-
-    ASSERT(text);
-    json_decref(json);
-    return text;
 }
 
 json_t *status_write_list(const struct status_schema *schema, const void *items, size_t n)
