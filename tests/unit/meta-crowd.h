@@ -44,9 +44,14 @@ static inline void nodes_on_msg(void *arg TC_UNUSED, uint64_t peer, struct buf *
     (void)env_send(nodes_port, peer, wire_encode_frame(&h, NULL, NULL), NULL);
 }
 
-static inline void table_make(uint32_t nodes)
+static inline void nodes_listen(void)
 {
     ck_assert_int_eq(env_listen(sim_node_boot(sim_node_new(s, "node")), "tcp://node:1", nodes_on_msg, NULL, &nodes_port), 0);
+}
+
+static inline void table_make(uint32_t nodes)
+{
+    nodes_listen();
     for (uint32_t node = 1; node <= nodes; node++)
         node_add(node, LEVEL_NOW);
     sim_run_until(s, in_ms(500));

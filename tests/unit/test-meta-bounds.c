@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests that the metadata servers stay within the limit of a step when thousands of sessions end at once (PROTOCOL 9.10). The simulator
- * aborts a step that exceeds it. Times are simulated.
+ * Tests that the metadata servers stay within the limit of a step when thousands of sessions end at once, and in the status of the
+ * largest cluster (PROTOCOL 9.10). The simulator aborts a step that exceeds it. Times are simulated.
  */
+#include <jansson.h>
 #include <stdio.h>
 
 #include "common/base/log.h"
@@ -220,6 +221,79 @@ START_TEST(the_next_leader_completes_a_revocation)
 }
 END_TEST
 
+/* ---- status ---- */
+
+enum { NODES = 1024, GROUPS = 65535 };
+
+static void begin_largest(void)
+{
+    placement_groups = GROUPS;
+    begin();
+}
+
+static void nodes_beat(void)
+{
+    for (uint32_t node = 1; node <= NODES; node++) {
+        const uint64_t size = (UINT64_C(1000) + node) << 30;
+        struct store_beat_req req = {.store = 99 + node, .start = 1, .capacity = size, .free = size, .level = LEVEL_NOW};
+
+        expect(B, post(B, MSG_STORE_BEAT, &store_beat_req_schema, &req));
+        if (node % WINDOW == 0 || node == NODES)
+            ck_assert_int_eq(await_answer(B, NULL, NULL, 3000), 0);
+    }
+}
+
+/* The table is made when all nodes are there, and their sizes differ, so that it has many distinct sets of replicas. */
+static void cluster_fill(void)
+{
+    only = leader();
+    for (uint32_t node = 1; node <= NODES; node++)
+        node_add(node, LEVEL_NOW);
+    nodes_beat();
+    nodes_listen();
+    for (unsigned i = 0; i < 100 && !fsm_has_table(state()); i++) {
+        nodes_beat();
+        sim_run_until(s, in_ms(200));
+    }
+    ck_assert(fsm_has_table(state()));
+    sessions_open(SESSIONS);
+    nodes_beat();
+}
+
+static json_t *status_ask(uint32_t what)
+{
+    struct status_req req = {.what = what};
+    struct status_res res;
+    json_t *status;
+
+    ck_assert_int_eq(ASK(B, MSG_STATUS, status_req, req, status_res, &res), 0);
+    status = json_loadb(res.json.p, res.json.n, 0, NULL);
+    ck_assert_uint_eq(json_array_size(json_object_get(status, "stores")), NODES);
+    ck_assert_uint_gt(json_array_size(json_object_get(status, "replica_sets")), GROUPS / 8);
+    ck_assert_int_eq(json_integer_value(json_object_get(status, "sessions")), CLIENTS + SESSIONS);
+    return status;
+}
+
+START_TEST(status_of_the_largest_cluster)
+{
+    json_t *status;
+
+    cluster_fill();
+    json_decref(status_ask(STATUS_HEALTH));
+    json_decref(status_ask(STATUS_STATS));
+    status = status_ask(STATUS_MOUNTS);
+    ck_assert_uint_eq(json_array_size(json_object_get(status, "mounts")), CLIENTS + SESSIONS);
+    json_decref(status);
+    sim_run_until(s, in_ms(12000));
+    nodes_beat();
+    status = status_ask(STATUS_HEALTH);
+    ck_assert_uint_eq(json_array_size(json_object_get(status, "silent_sessions")), SESSIONS);
+    ck_assert_uint_lt(json_array_size(json_object_get(status, "problems")), SESSIONS / 4);
+    json_decref(status);
+    ck_assert_int_eq(ASK(B, MSG_STATUS, status_req, (struct status_req){.what = STATUS_PGS}, status_res, NULL), -TC_E_LIMIT);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {idle_sessions_expire_in_steps,
@@ -228,7 +302,7 @@ int main(void)
                                   a_revocation_returns_when_all_sessions_have_ended,
                                   the_next_leader_completes_a_revocation};
     Suite *suite = suite_create("meta-bounds");
-    TCase *all = tcase_create("all");
+    TCase *all = tcase_create("all"), *largest = tcase_create("largest");
     SRunner *runner = srunner_create(suite);
 
     log_setup(LOG_LEVEL_ERR, 2);
@@ -237,6 +311,10 @@ int main(void)
     for (size_t i = 0; i < ARRAY_SIZE(tests); i++)
         tcase_add_test(all, tests[i]);
     suite_add_tcase(suite, all);
+    tcase_add_checked_fixture(largest, begin_largest, end);
+    tcase_set_timeout(largest, 120);
+    tcase_add_test(largest, status_of_the_largest_cluster);
+    suite_add_tcase(suite, largest);
     srunner_run_all(runner, CK_ENV);
     srunner_free(runner);
     return 0;

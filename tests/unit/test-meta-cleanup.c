@@ -3,7 +3,6 @@
  * Tests that the metadata leader keeps up with clients that produce sessions, orphans and trims as fast as they can, in steps that stay
  * within the work budget, and that it rations the snapshot numbers and plans for large tables. Times are simulated.
  */
-#include <jansson.h>
 #include <stdio.h>
 
 #include "common/base/log.h"
@@ -429,36 +428,6 @@ START_TEST(large_table_is_rebuilt)
 }
 END_TEST
 
-/* ---- status ---- */
-
-static void begin_largest(void)
-{
-    placement_groups = 65535;
-    begin();
-    placement_groups = 16;
-}
-
-/* The simulator ends a step that exceeds the limit. */
-START_TEST(status_of_the_largest_cluster)
-{
-    enum { NODES = 1000, SESSIONS = 10000 };
-    struct status_res res;
-    json_t *status;
-
-    table_make(3);
-    for (uint32_t node = 4; node <= NODES; node++)
-        node_add(node, LEVEL_NOW);
-    sessions_open(SESSIONS);
-    for (uint32_t node = 1; node <= NODES; node++)
-        (void)beat(node, LEVEL_NOW, 0);
-    ck_assert_int_eq(ASK(B, MSG_STATUS, status_req, (struct status_req){0}, status_res, &res), 0);
-    status = json_loadb(res.json.p, res.json.n, 0, NULL);
-    ck_assert_uint_eq(json_array_size(json_object_get(status, "stores")), NODES);
-    ck_assert_int_eq(json_integer_value(json_object_get(status, "sessions")), CLIENTS + SESSIONS);
-    json_decref(status);
-}
-END_TEST
-
 int main(void)
 {
     const TTest *const tests[] = {closed_sessions_are_forgotten, silent_sessions_expire_together, crashed_clients_leave_the_map,
@@ -466,7 +435,7 @@ int main(void)
                                   waiting_requests_take_turns,   snapshot_numbers_are_rationed,   former_leader_frees_leases_in_steps,
                                   delegation_search_skips_listed_leases};
     Suite *suite = suite_create("meta-cleanup");
-    TCase *all = tcase_create("all"), *large = tcase_create("large"), *largest = tcase_create("largest");
+    TCase *all = tcase_create("all"), *large = tcase_create("large");
     SRunner *runner = srunner_create(suite);
 
     log_setup(LOG_LEVEL_ERR, 2);
@@ -479,10 +448,6 @@ int main(void)
     tcase_set_timeout(large, 120);
     tcase_add_test(large, large_table_is_rebuilt);
     suite_add_tcase(suite, large);
-    tcase_add_checked_fixture(largest, begin_largest, end);
-    tcase_set_timeout(largest, 120);
-    tcase_add_test(largest, status_of_the_largest_cluster);
-    suite_add_tcase(suite, largest);
     srunner_run_all(runner, CK_ENV);
     srunner_free(runner);
     return 0;

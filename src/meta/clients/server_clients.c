@@ -69,7 +69,7 @@ void fenced_status(struct meta_server *s, struct meta_status *d)
     struct fsm_session f;
 
     for (const struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
-        if (fsm_session(s->fsm, x->lease.id, &f) && state_of(s, &f, x) == CLIENT_FENCED && !session_silent(s, x))
+        if (!session_silent(s, x) && fsm_session(s->fsm, x->lease.id, &f) && (f.read_only || x->fenced) && !session_is_evicting(s, x))
             *STATUS_APPEND(&d->pool, d->fenced_clients) = status_client_name(d, &f);
     }
 }

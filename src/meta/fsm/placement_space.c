@@ -10,6 +10,7 @@
 
 #include "common/wire/map_work.h"
 #include "common/env/vfs.h"
+#include "meta/fsm/store_index.h"
 
 #define SMALL_FRAGMENT_BYTES (128 << 10) /* Nodes do not report the number of their fragments, of which few are smaller. */
 
@@ -26,12 +27,12 @@ uint64_t space_bytes(double bytes)
     return isfinite(bytes) && bytes > 0 ? (uint64_t)fmin(bytes, 0x1p62) : 0;
 }
 
-static void count_groups(struct space *s)
+static void count_groups(struct space *s, const struct store_index *index)
 {
     for (const struct map_pg *g = s->pgs; s->pg_count && g < s->pgs + s->pg_count; g++) {
         for (uint32_t v = 0; v < (uint32_t)g->n + g->n_next; v++) {
             uint64_t store = v < g->n ? g->voters[v] : g->next[v - g->n];
-            uint32_t i = placement_find(s->stores, s->n_stores, store);
+            uint32_t i = store_index_find(index, store);
 
             if (i < s->n_stores && v < g->n)
                 s->nodes[i].held += 1.0 / s->pg_count;
@@ -144,12 +145,12 @@ static double headroom(const struct space *s, const struct disk *disks, uint32_t
     return d->free / d->fraction;
 }
 
-static double quorum_headroom(const struct space *s, const struct disk *disks, const struct map_pg *g)
+static double quorum_headroom(const struct space *s, const struct disk *disks, const struct store_index *index, const struct map_pg *g)
 {
     double sorted[PG_VOTERS_MAX] = {0}; /* descending */
 
     for (uint32_t v = 0; v < g->n; v++) {
-        double bytes = headroom(s, disks, placement_find(s->stores, s->n_stores, g->voters[v]));
+        double bytes = headroom(s, disks, store_index_find(index, g->voters[v]));
         uint32_t at = v;
 
         for (; at > 0 && sorted[at - 1] < bytes; at--)
@@ -171,10 +172,11 @@ static bool has_replicas(const struct space *s)
 void space_measure(struct space *s)
 {
     struct disk *disks = tc_calloc(s->n_stores + 1, sizeof(*disks));
+    struct store_index index = STORE_INDEX_OF(s->stores, s->n_stores);
     double available = INFINITY, writable = INFINITY;
 
     count_table_pass(s->pg_count, s->n);
-    count_groups(s);
+    count_groups(s, &index);
     add_up_disks(s, disks);
     divide_disks(s, disks);
     s->cost = cost_of_a_byte(s, disks, has_replicas(s));
@@ -182,9 +184,10 @@ void space_measure(struct space *s)
     for (uint32_t i = 0; i < s->n_stores; i++)
         available = fmin(available, headroom(s, disks, i));
     for (uint32_t pg = 0; pg < s->pg_count && writable > available; pg++)
-        writable = fmin(writable, quorum_headroom(s, disks, &s->pgs[pg]));
+        writable = fmin(writable, quorum_headroom(s, disks, &index, &s->pgs[pg]));
     s->available = space_bytes(available);
     s->writable = MAX(s->available, space_bytes(writable));
+    store_index_fini(&index);
     free(disks);
 }
 

@@ -10,9 +10,11 @@
 
 #include <jansson.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "common/wire/map_work.h"
 #include "meta/fsm/fsm_replication.h"
+#include "meta/fsm/store_index.h"
 
 #define NO_STORE UINT16_MAX
 
@@ -23,14 +25,13 @@ struct replica_set {
         uint16_t current[PG_VOTERS_MAX], next[PG_VOTERS_MAX]; /* ascending indexes into fsm_stores() */
     } key;
     uint32_t pgs;
-    UT_hash_handle hh;
 };
 
-static void sorted_indexes(struct meta_server *s, const struct fsm_store *all, const uint64_t *stores, unsigned n, uint16_t *ret)
+static void sorted_indexes(const struct store_index *all, const uint64_t *stores, unsigned n, uint16_t *ret)
 {
     for (unsigned i = 0; i < n; i++) {
-        const struct fsm_store *st = fsm_store(s->fsm, stores[i]);
-        uint16_t index = st ? (uint16_t)(st - all) : NO_STORE;
+        const uint32_t found = store_index_find(all, stores[i]);
+        uint16_t index = found < all->n ? (uint16_t)found : NO_STORE;
         unsigned at = i;
 
         for (; at > 0 && ret[at - 1] > index; at--)
@@ -63,17 +64,24 @@ static void count_set(const struct replica_set *set, struct group_counts *counts
     }
 }
 
-/* Appends @width numbers. A missing replica is 0, and so is a replaced node, because it shares its number with its successor. */
-static void append_nodes(json_t *row, const struct fsm_store *all, const uint16_t *indexes, unsigned n, unsigned width)
+/* Returns the numbers of the nodes, which all rows share. A replaced node is 0, because it shares its number with its successor. */
+static json_t *node_numbers(const struct fsm_store *all, uint32_t n)
 {
-    for (unsigned i = 0; n && i < width; i++) {
-        bool exists = i < n && indexes[i] != NO_STORE && all[indexes[i]].state != STORE_REPLACED;
+    json_t *numbers = json_array();
 
-        json_array_append_new(row, json_integer(exists ? all[indexes[i]].node : 0));
-    }
+    for (uint32_t i = 0; i < n; i++)
+        json_array_append_new(numbers, json_integer(all[i].state != STORE_REPLACED ? all[i].node : 0));
+    return numbers;
 }
 
-static json_t *set_json(const struct fsm_store *all, const uint16_t *indexes, unsigned n, struct replication q)
+/* Appends @width of the numbers in @all. A missing replica is 0. */
+static void append_nodes(json_t *row, const json_t *all, const uint16_t *indexes, unsigned n, unsigned width)
+{
+    for (unsigned i = 0; n && i < width; i++)
+        json_array_append_new(row, i < n && indexes[i] != NO_STORE ? json_incref(json_array_get(all, indexes[i])) : json_integer(0));
+}
+
+static json_t *set_json(const json_t *all, const uint16_t *indexes, unsigned n, struct replication q)
 {
     json_t *nodes = json_array();
 
@@ -82,7 +90,7 @@ static json_t *set_json(const struct fsm_store *all, const uint16_t *indexes, un
 }
 
 /* Sets that do not have the cluster's quorums are objects. An older command finds no replica in them, and lets no server be stopped. */
-static void append_sets(json_t *row, const struct fsm_store *all, const struct set_key *k, struct replication target)
+static void append_sets(json_t *row, const json_t *all, const struct set_key *k, struct replication target)
 {
     if (replication_equal(k->quorums, target) && replication_equal(k->next_quorums, target)) {
         append_nodes(row, all, k->current, k->n, target.n);
@@ -94,41 +102,63 @@ static void append_sets(json_t *row, const struct fsm_store *all, const struct s
         json_array_append_new(row, set_json(all, k->next, k->n_next, k->next_quorums));
 }
 
+/* The distinct sets. A slot has a position in @list plus one, or 0, and at least half of the slots stay empty. */
+struct set_table {
+    struct replica_set *list;
+    uint32_t n, n_slots, *slots;
+};
+
+static struct replica_set *set_get(struct set_table *t, const struct set_key *key)
+{
+    uint32_t at = (uint32_t)XXH3_64bits(key, sizeof *key) % t->n_slots;
+
+    while (t->slots[at] && memcmp(&t->list[t->slots[at] - 1].key, key, sizeof *key) != 0)
+        at = (at + 1) % t->n_slots;
+    if (!t->slots[at]) {
+        memcpy(&t->list[t->n].key, key, sizeof *key);
+        t->list[t->n].pgs = 0;
+        t->slots[at] = ++t->n;
+    }
+    return &t->list[t->slots[at] - 1];
+}
+
 json_t *replica_sets_json(struct meta_server *s, struct group_counts *counts)
 {
-    struct replica_set *table = NULL, *pool = tc_calloc(fsm_genesis(s->fsm)->pg_count, sizeof *pool);
-    json_t *list = json_array();
-    const struct map_pg *pg;
-    uint32_t n_stores, n_sets = 0;
+    const uint32_t pg_count = fsm_genesis(s->fsm)->pg_count;
+    const struct replication target = fsm_replication(s->fsm);
+    struct set_table sets = {.list = tc_malloc(pg_count * sizeof *sets.list), .n_slots = 2 * pg_count + 1};
+    uint32_t n_stores;
     const struct fsm_store *all = fsm_stores(s->fsm, &n_stores);
+    struct store_index index = STORE_INDEX_OF(all, n_stores);
+    json_t *list = json_array(), *numbers = node_numbers(all, n_stores);
+    const struct map_pg *pg;
 
     ASSERT(n_stores < NO_STORE);
-    count_table_pass(fsm_genesis(s->fsm)->pg_count, fsm_genesis(s->fsm)->n);
+    sets.slots = tc_calloc(sets.n_slots, sizeof *sets.slots);
+    count_table_pass(pg_count, fsm_genesis(s->fsm)->n);
     for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
-        struct replica_set *set, *spare = &pool[n_sets];
+        struct set_key key;
 
-        memset(&spare->key, 0, sizeof spare->key);
-        spare->key.quorums = pg->quorums;
-        spare->key.next_quorums = pg->n_next ? pg->next_quorums : pg->quorums;
-        spare->key.n = pg->n;
-        spare->key.n_next = pg->n_next;
-        sorted_indexes(s, all, pg->voters, pg->n, spare->key.current);
-        sorted_indexes(s, all, pg->next, pg->n_next, spare->key.next);
-        HASH_FIND(hh, table, &spare->key, sizeof spare->key, set);
-        if (!set) {
-            set = &pool[n_sets++];
-            HASH_ADD(hh, table, key, sizeof set->key, set);
-        }
-        set->pgs++;
+        memset(&key, 0, sizeof key);
+        key.quorums = pg->quorums;
+        key.next_quorums = pg->n_next ? pg->next_quorums : pg->quorums;
+        key.n = pg->n;
+        key.n_next = pg->n_next;
+        sorted_indexes(&index, pg->voters, pg->n, key.current);
+        sorted_indexes(&index, pg->next, pg->n_next, key.next);
+        set_get(&sets, &key)->pgs++;
     }
-    for (uint32_t i = 0; i < n_sets; i++) {
-        json_t *row = json_pack("[I]", (json_int_t)pool[i].pgs);
+    for (const struct replica_set *set = sets.list; set < sets.list + sets.n; set++) {
+        json_t *row = json_array();
 
-        count_set(&pool[i], counts);
-        append_sets(row, all, &pool[i].key, fsm_replication(s->fsm));
+        json_array_append_new(row, json_integer(set->pgs));
+        count_set(set, counts);
+        append_sets(row, numbers, &set->key, target);
         json_array_append_new(list, row);
     }
-    HASH_CLEAR(hh, table);
-    free(pool);
+    json_decref(numbers);
+    store_index_fini(&index);
+    free(sets.slots);
+    free(sets.list);
     return list;
 }

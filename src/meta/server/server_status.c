@@ -15,6 +15,7 @@
 #include "meta/status/server_activity.h"
 #include "meta/status/server_notify.h"
 
+#define PGS_LISTED_MAX 4096u /* for STATUS_PGS, which no command uses. The map has the same information for any number. */
 #define DISK_HUNG_NS (2 * NS_PER_S) /* before the leader takes the server's silence for a network fault */
 
 #define STORE_BAD_CURE "back up the metadata now with `tercet meta dump FILE`, add metadata servers if possible, and check the disk"
@@ -278,11 +279,16 @@ char *meta_server_stats_json(struct meta_server *s)
 
 void status_request(struct meta_server *s, const struct request *q)
 {
-    char *text = status_text(s, ((const struct status_req *)q->msg)->what, keys_is_admin(s, q->peer));
-    struct status_res res = {.json = wire_str_of(text)};
+    const struct status_req *req = q->msg;
+    char *text;
 
-    connect_back(s, ((const struct status_req *)q->msg)->back);
-    server_reply(s, q->peer, q->id, q->type, 0, &status_res_schema, &res);
+    if (req->what == STATUS_PGS && s->fsm && fsm_pg(s->fsm, PGS_LISTED_MAX)) {
+        server_reply(s, q->peer, q->id, q->type, -TC_E_LIMIT, NULL, NULL);
+        return;
+    }
+    text = status_text(s, req->what, keys_is_admin(s, q->peer));
+    connect_back(s, req->back);
+    server_reply(s, q->peer, q->id, q->type, 0, &status_res_schema, &(struct status_res){.json = wire_str_of(text)});
     free(text);
 }
 

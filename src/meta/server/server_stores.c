@@ -506,21 +506,27 @@ bool stores_unheard(struct meta_server *s)
 /* Stores on one disk have its room together, and what one of them may take is gone for the others. */
 void store_capacity(struct meta_server *s, uint64_t *ret_total, uint64_t *ret_free, uint64_t *ret_used)
 {
-    struct meta_store *h, *tmp, *o;
+    struct disk_space {
+        uint64_t disk, free;
+        UT_hash_handle hh;
+    } *pool = tc_calloc(HASH_COUNT(s->stores) + 1, sizeof(*pool)), *disks = NULL, *end = pool, *d;
 
     *ret_total = *ret_free = *ret_used = 0;
-    HASH_ITER(hh, s->stores, h, tmp)
-    {
-        uint64_t least = h->free;
-
+    for (const struct meta_store *h = s->stores; h; h = h->hh.next) {
         *ret_used += h->used;
-        for (o = s->stores; o != h && !(h->disk && o->disk == h->disk); o = o->hh.next)
-            ;
-        if (o != h)
-            continue; /* counted */
-        for (o = h; h->disk && o; o = o->hh.next)
-            least = o->disk == h->disk ? MIN(least, o->free) : least;
+        HASH_FIND(hh, disks, &h->disk, sizeof(h->disk), d);
+        if (d) {
+            d->free = MIN(d->free, h->free);
+            continue;
+        }
+        d = end++;
+        *d = (struct disk_space){.disk = h->disk, .free = h->free};
+        if (h->disk)
+            HASH_ADD(hh, disks, disk, sizeof(d->disk), d);
         *ret_total += h->capacity;
-        *ret_free += least;
     }
+    for (d = pool; d < end; d++)
+        *ret_free += d->free;
+    HASH_CLEAR(hh, disks);
+    free(pool);
 }

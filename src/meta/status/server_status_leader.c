@@ -14,6 +14,7 @@
 #include "common/wire/map_work.h"
 #include "meta/class/class.h"
 #include "meta/class/migration.h"
+#include "meta/fsm/store_index.h"
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_backup.h"
 #include "meta/nodes/losses.h"
@@ -27,6 +28,7 @@
 #include "meta/status/server_status_holders.h"
 
 #define ORPHANS_COUNTED 256
+#define SILENT_PROBLEMS_MAX 1000u /* Commands report silent clients from `silent_sessions`, which is complete and much shorter. */
 
 /* ---- metadata servers ---- */
 
@@ -269,18 +271,30 @@ static void add_pgs(struct meta_server *s, struct meta_status *d, bool each)
     bool unheard = !s->lead || stores_unheard(s); /* a new leader does not declare data unavailable before it has listened */
     struct status_pg_counts *c = &d->pgs;
     const struct map_pg *p;
+    uint32_t n;
+    const struct fsm_store *all = fsm_stores(s->fsm, &n);
+    struct store_index index = STORE_INDEX_OF(all, n);
+    struct {
+        bool up, full, was_full;
+    } *nodes = status_keep(&d->pool, tc_calloc(n + 1, sizeof *nodes));
 
+    for (uint32_t i = 0; i < n; i++) {
+        const struct meta_store *h = store_up(s, all[i].store) ? store_find_health(s, all[i].store) : NULL;
+
+        if (h)
+            nodes[i] = (typeof(*nodes)){true, h->flags & STORE_FULL, h->was_full};
+    }
     d->has.pg_list = each;
     count_table_pass((uint32_t)d->pg_count, (uint32_t)d->n);
     for (uint32_t i = 0; (p = fsm_pg(s->fsm, i)); i++) {
         unsigned up = 0, full = 0, were_full = 0;
 
         for (unsigned v = 0; v < p->n; v++) {
-            const struct meta_store *h = store_up(s, p->voters[v]) ? store_find_health(s, p->voters[v]) : NULL;
+            const uint32_t at = store_index_find(&index, p->voters[v]);
 
-            up += h != NULL;
-            full += h && (h->flags & STORE_FULL);
-            were_full += h && h->was_full;
+            up += nodes[at].up;
+            full += nodes[at].full;
+            were_full += nodes[at].was_full;
         }
         c->full += full && up - full < p->quorums.w;
         c->total++;
@@ -299,6 +313,7 @@ static void add_pgs(struct meta_server *s, struct meta_status *d, bool each)
         if (each)
             list_pg(d, i, p);
     }
+    store_index_fini(&index);
     c->degraded += c->incomplete;
     if (c->unavailable)
         problem_add(d, PROBLEM_PGS_UNAVAILABLE, 0, "no quorum for %" PRIu64 " of %" PRIu64 " placement groups: reads and writes of their "
@@ -311,9 +326,9 @@ static void add_pgs(struct meta_server *s, struct meta_status *d, bool each)
  * writing; each becomes unclean when somebody uses it, or after an hour. */
 static uint64_t add_silent(struct meta_server *s, struct meta_status *d)
 {
-    json_t *by_client = sessions_by_client(s);
+    json_t *by_client = NULL;
     struct fsm_session f;
-    uint64_t files = 0;
+    uint64_t files = 0, problems = 0;
 
     for (struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
         struct status_silent_session c = {.silent_ms = (env_now(s->env) - x->heard_at) / NS_PER_MS};
@@ -321,16 +336,20 @@ static uint64_t add_silent(struct meta_server *s, struct meta_status *d)
         if (!session_silent(s, x) || !fsm_session(s->fsm, x->lease.id, &f))
             continue;
         files += f.n_x;
+        by_client = by_client ? by_client : sessions_by_client(s);
         if (session_superseded(by_client, &f))
             continue;
         c.client = status_client_name(d, &f);
         c.writing = f.n_x;
         c.locked_out = keys_locked_out(s, x);
         *STATUS_APPEND(&d->pool, d->silent_sessions) = c;
-        if ((c.writing || c.silent_ms <= UINT64_C(3600) * 1000) && !c.locked_out)
+        if ((c.writing || c.silent_ms <= UINT64_C(3600) * 1000) && !c.locked_out && ++problems <= SILENT_PROBLEMS_MAX)
             problem_add(d, PROBLEM_CLIENT_SILENT, 0, "client %s has not responded for %" PRIu64 " s; it had %" PRIu64 " files open for "
                         "writing", f.client ? f.client : "?", c.silent_ms / 1000, c.writing)->subject.name = c.client;
     }
+    if (problems > SILENT_PROBLEMS_MAX)
+        problem_add(d, PROBLEM_CLIENT_SILENT, 0, "%" PRIu64 " clients have stopped responding, of which only the first %u are named here",
+                    problems, SILENT_PROBLEMS_MAX);
     json_decref(by_client);
     return files;
 }
