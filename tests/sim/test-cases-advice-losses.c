@@ -43,8 +43,8 @@ static void acknowledge(uint64_t ino)
     ask_leader(MSG_LOSSES_ACKNOWLEDGE, &(struct loss_list){.ranges = {&(struct loss_range){.ino = ino}, ino != 0}});
 }
 
-/* Loses the last block of a file, and acknowledges that. */
-static void start_with_a_loss(void)
+/* Loses the last block of a file, and acknowledges that. Returns the file. */
+static uint64_t start_with_a_loss(void)
 {
     uint64_t ino;
 
@@ -57,6 +57,7 @@ static void start_with_a_loss(void)
     AWAIT(lost_chunks(status_now()->leader) == NODES);
     acknowledge(ino);
     AWAIT(is_acknowledged());
+    return ino;
 }
 
 static void drop_requests(uint16_t type)
@@ -108,10 +109,36 @@ START_TEST(the_nodes_crash_before_they_report_further_corruption)
 }
 END_TEST
 
+static void drop_heartbeat_replies(void)
+{
+    scene.holds[1] = (struct hold){.type = MSG_STORE_BEAT, .kind = WIRE_REPLY, .ns = UINT64_MAX, .times = UINT_MAX};
+}
+
+/* The nodes fetch a newer list than they have been told of, fail to fetch it again, and are then told of it. */
+START_TEST(a_list_arrives_before_its_stamp)
+{
+    const uint64_t ino = start_with_a_loss();
+
+    drop_requests(MSG_LOSSES);
+    acknowledge(ino);
+    run_ms(2000);
+    drop_heartbeat_replies();
+    acknowledge(ino);
+    scene.holds[0].times = 0;
+    run_ms(2000);
+    drop_requests(MSG_LOSSES);
+    run_ms(1000);
+    scene.holds[1].times = 0;
+    run_ms(10000);
+    scene.holds[0].times = 0;
+    AWAIT(is_acknowledged());
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {a_node_cannot_fetch_the_next_list, a_loss_outside_the_list,
-                                  the_nodes_crash_before_they_report_further_corruption};
+                                  the_nodes_crash_before_they_report_further_corruption, a_list_arrives_before_its_stamp};
 
     return cases_run("advice-losses", tests, ARRAY_SIZE(tests));
 }

@@ -40,6 +40,7 @@ static int review(struct fiber *f, void *scrub)
 
     l->running = true;
     l->covered = is_covered(c);
+    l->changed = true; /* The fetch may fail, and the next stamp may be that of the list that is already here. */
     if (l->list.stamp == l->newest || fetch(f, c) == 0) {
         l->changed = l->unlisted = false;
         l->spans = finder_unreadable_spans(c->s);
