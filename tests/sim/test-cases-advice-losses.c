@@ -135,10 +135,25 @@ START_TEST(a_list_arrives_before_its_stamp)
 }
 END_TEST
 
+/* The leader has emptied the list on the nodes' reports, and they have not been told yet. */
+START_TEST(a_node_keeps_a_list_that_it_has_reported)
+{
+    start_with_a_loss();
+    drop_heartbeat_replies();
+    corrupt(BLOCKS - 2);
+    AWAIT(!is_acknowledged());
+    for (unsigned i = 0; i < 100; i++) {
+        run_ms(100);
+        ck_assert(!is_acknowledged());
+    }
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {a_node_cannot_fetch_the_next_list, a_loss_outside_the_list,
-                                  the_nodes_crash_before_they_report_further_corruption, a_list_arrives_before_its_stamp};
+                                  the_nodes_crash_before_they_report_further_corruption, a_list_arrives_before_its_stamp,
+                                  a_node_keeps_a_list_that_it_has_reported};
 
     return cases_run("advice-losses", tests, ARRAY_SIZE(tests));
 }

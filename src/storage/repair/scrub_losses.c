@@ -30,7 +30,8 @@ static bool is_covered(const struct scrub *c)
 {
     const struct loss_review *l = &c->losses;
 
-    return l->covered && !l->unlisted && l->list.stamp == l->newest && finder_unreadable_spans(c->s) <= l->spans;
+    return l->covered && !l->unlisted && l->list.stamp == l->newest && l->outdated != l->newest &&
+           finder_unreadable_spans(c->s) <= l->spans;
 }
 
 static int review(struct fiber *f, void *scrub)
