@@ -394,7 +394,7 @@ END_TEST
 
 /* ---- the node with the only intact copy (PROTOCOL 6.16, tests/model/lagging.c) ---- */
 
-enum { SLOW_MS = 1500, FURTHER = BAD + 10 };
+enum { SLOW_MS = 1500, FURTHER = BAD + 10, FURTHER_AT = FURTHER * BLOCK_SIZE };
 
 static uint64_t answered_at[2]; /* when the first two nodes get the last answer that a repair has asked for */
 
@@ -421,7 +421,7 @@ static bool both_await_answers(struct cluster *c)
 
 static void read_further(struct actor *a)
 {
-    (void)a_read(a, open_file(a), FURTHER * BLOCK_SIZE, 1); /* If the block is corrupt, this waits for the third node. */
+    (void)a_read(a, open_file(a), FURTHER_AT, 1); /* If the block is corrupt, this waits for the third node. */
 }
 
 static void start_third_empty(void)
