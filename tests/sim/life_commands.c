@@ -54,16 +54,33 @@ static bool is_dispensable(const struct tool_status *answers, void *node)
     return ok;
 }
 
+/* Like the command, this returns a working node to its old disk if the leader refuses the new one. */
 bool life_replace_disk(struct life_story *l, struct store *s)
 {
-    const uint64_t old = cluster_store_of(l->c, s->id);
+    const uint64_t old = cluster_store_of(l->c, s->id), bytes = s->disk_bytes;
+    const struct life_disk disk = l->disks[s->id - 1];
+    const struct node_devices devices = s->devices;
+    const bool works = s->server && sim_node_mounted(s->node) && !disk.dead && !disk.frozen;
 
     if (!life_ask(l, is_dispensable, &s->id))
         return false;
+    if (works) {
+        life_stop_node(s);
+        sim_node_exchange_disk(s->node);
+        l->disks[s->id - 1].other_data = false;
+    }
     life_swap_disk(l, s);
     for (unsigned ms = 0; ms < APPROVAL_MS && cluster_store_of(l->c, s->id) == old && !l->c->failed; ms += 1000) {
         life_wait(l, 1000);
         (void)life_node_command(l, s->id, NODE_REPLACE);
+    }
+    if (works && cluster_store_of(l->c, s->id) == old) {
+        life_stop_node(s);
+        sim_node_exchange_disk(s->node);
+        l->disks[s->id - 1] = disk;
+        s->devices = devices;
+        s->disk_bytes = bytes;
+        life_start_node(l, s);
     }
     return true;
 }

@@ -291,7 +291,7 @@ static bool make_space(const struct advice *a)
         life_wait(l, 3000);
         if (says(a, "run `tercet node drain "))
             (void)life_node_command(l, number_after(a->text, "run `tercet node drain "), NODE_DRAIN);
-    } else if (says(a, "add disks of the kind that")) {
+    } else if (says(a, "add disks of the kind that") || says(a, "the servers that have the fewest fragments")) {
         add_class_disk(l, !says(a, "fullest"));
     } else if (says(a, "empty the trash with `tercet trash empty") && a->first) {
         life_empty_trash(l);

@@ -72,6 +72,8 @@ struct sim_disk *sim_node_disk(struct sim_node *n);
  * is empty at first. Not while it lives. */
 void sim_node_mount(struct sim_node *n, bool mounted, uint64_t bytes);
 bool sim_node_mounted(const struct sim_node *n);
+/* Takes the disk of a stopped node out, and mounts the one that the previous call took out, or else a new one. */
+void sim_node_exchange_disk(struct sim_node *n);
 struct env *sim_node_env(struct sim_node *n); /* of its present life, or NULL */
 const char *sim_node_host(const struct sim_node *n);
 uint64_t sim_node_events(const struct sim_node *n); /* the number of events that it has run */

@@ -548,6 +548,14 @@ void sim_node_mount(struct sim_node *n, bool mounted, uint64_t bytes)
     n->disk = mounted ? n->own : n->below;
 }
 
+void sim_node_exchange_disk(struct sim_node *n)
+{
+    ASSERT(!n->env);
+    n->disk = n->spare ? n->spare : sim_disk_new(sim_mix(n->sim->seed + 2) + n->index);
+    n->spare = n->own;
+    n->own = n->disk;
+}
+
 bool sim_node_mounted(const struct sim_node *n)
 {
     return n->disk == n->own;
@@ -727,6 +735,7 @@ void sim_free(struct sim *s)
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         sim_disk_free(s->nodes[i]->own);
         sim_disk_free(s->nodes[i]->below);
+        sim_disk_free(s->nodes[i]->spare);
         free(s->nodes[i]->host);
         free(s->nodes[i]);
     }

@@ -51,6 +51,7 @@ struct sim_node {
     struct sim_node *beside; /* see sim_node_place_beside() */
     struct sim_disk *disk;  /* one of ... */
     struct sim_disk *own, *below; /* ... its own, and what is below the mount point (NULL: nothing was ever there) */
+    struct sim_disk *spare;       /* see sim_node_exchange_disk() */
     struct sim_env *env; /* the present life, or NULL */
     uint32_t lives;
     struct sim_rng rng;
