@@ -37,6 +37,7 @@
 #define NEWCOMERS_MAX 64u
 #define GONE_NS (5 * NS_PER_S)     /* A newcomer retries several times a second. */
 #define LOOK_NS (500 * NS_PER_MS)  /* between two evaluations of a newcomer, because each scans all groups */
+#define SAVE_NS (8 * NS_PER_S)      /* for the other nodes to save a map, or to report that their disks have failed */
 #define TEXT_MAX 1024
 #define GONE "this data directory belongs to a storage node that was removed or replaced"
 
@@ -50,6 +51,7 @@ struct newcomer {
     bool removed;   /* The old node has been removed or abandoned. */
     bool elsewhere, system_disk; /* It differs from the old node in its address, and in being on the root filesystem. */
     uint64_t since, asked_at, looked_at;
+    uint64_t epoch; /* of the map whose saving tests the other disks; 0: not proposed yet */
     uint64_t held, groups, lacking; /* the old node's bytes, its groups, and those of them that lack a quorum without it */
     uint64_t blocked;               /* the groups that lack one even if incomplete replicas count, so that no operator can approve it */
     const char *kinds;              /* of those groups, for messages */
@@ -172,8 +174,10 @@ static struct newcomer *newcomer_ask(struct meta_server *s, const struct store_r
     const struct fsm_store *old = fsm_store_of_node(s->fsm, req->node);
     struct newcomer *c = newcomer_get(s, req);
 
-    if (!here(s, c) || c->duplicate != duplicate)
+    if (!here(s, c) || c->duplicate != duplicate) {
         c->since = env_now(s->env);
+        c->epoch = 0;
+    }
     c->duplicate = duplicate;
     c->granted = c->granted && !duplicate && c->granted_for == (old ? old->store : 0);
     c->asked_at = env_now(s->env);
@@ -358,6 +362,26 @@ static bool new_node_waits(struct meta_server *s, const struct request *q)
     return false;
 }
 
+/*
+ * An idle node does not notice that its disk has died, but it does when it has to save a map. An entry that changes no setting makes a new
+ * one, so the other nodes are judged after they have tried.
+ */
+static bool awaits_other_nodes(struct meta_server *s, struct newcomer *c, const struct fsm_store *old)
+{
+    const uint64_t waited = env_now(s->env) - c->since;
+
+    if (!c->epoch && fsm_level(s->fsm) >= LEVEL_POSIX &&
+        internal_propose(s, CMD_SETTINGS, &cluster_settings_schema, &(struct cluster_settings){0}, NULL, NULL) == 0)
+        c->epoch = fsm_map_epoch(s->fsm) + 1;
+    if (waited < LOOK_NS)
+        return true;
+    for (const struct meta_store *h = s->stores; h && waited < SAVE_NS; h = h->hh.next) {
+        if (h->id != old->store && h->map_epoch < c->epoch && !(h->flags & STORE_DISK_ERROR) && store_up(s, h->id))
+            return true;
+    }
+    return false;
+}
+
 bool replacement_waits(struct meta_server *s, const struct request *q)
 {
     const struct store_register_req *req = q->msg;
@@ -373,7 +397,7 @@ bool replacement_waits(struct meta_server *s, const struct request *q)
         return new_node_waits(s, q);
     c = newcomer_ask(s, req, false);
     describe(s, c, old, req);
-    if (now - c->since < LOOK_NS) { /* Wait until the other nodes have been heard. */
+    if (awaits_other_nodes(s, c, old)) {
         server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL);
         return true;
     }
