@@ -303,6 +303,17 @@ static void check_withheld(struct report *r)
     p->cure = report_text(r, "%s. Otherwise undo the change with `tercet node kind`", p->cure);
 }
 
+/* The cluster takes a replaced disk back for as long as some group names it. */
+static const char *old_disk_action(struct report *r)
+{
+    STATUS_FOREACH(n, r->leader->stores) {
+        if (n->state == NODE_REPLACED && n->pgs && status_find_node(r->leader, n->node))
+            return report_text(r, ". If you still have the old disk of storage node %u, restart that node with it as its data directory",
+                               n->node);
+    }
+    return "";
+}
+
 static void check_pgs(struct report *r, bool nodes_absent)
 {
     const struct meta_status *leader = r->leader;
@@ -321,7 +332,8 @@ static void check_pgs(struct report *r, bool nodes_absent)
     if (pgs->unavailable > pgs->undersized) {
         p = problem_add(r, PROBLEM_PGS_UNAVAILABLE, 0, "%" PRIu64 " of %" PRIu64 " placement groups have no quorum",
                         pgs->unavailable - pgs->undersized, pgs->total);
-        p->cure = report_text(r, "%s. If their disks are permanently lost, `tercet recover` shows how to continue without them", p->cure);
+        p->cure = report_text(r, "%s%s. If their disks are permanently lost, `tercet recover` shows how to continue without them", p->cure,
+                              old_disk_action(r));
     }
     if (pgs->degraded > pgs->incomplete && !leader->stores_unheard) {
         p = problem_add(r, PROBLEM_PGS_DEGRADED, 0, "%" PRIu64 " of %" PRIu64 " placement groups are degraded (missing a replica)",
@@ -330,6 +342,8 @@ static void check_pgs(struct report *r, bool nodes_absent)
             p->cure = "add servers with `tercet join` before another one fails";
         else if (nodes_absent)
             p->cure = "start or replace the storage nodes that are down before another one fails";
+        else if (r->tolerance.level == TOLERANCE_AT_RISK && r->tolerance.cause == PROBLEM_PGS_DEGRADED)
+            p->cure = r->tolerance.action;
     }
     if (pgs->moving) {
         p = problem_add(r, PROBLEM_PGS_MOVING, 0, "%" PRIu64 " placement groups are moving to other storage nodes%s", pgs->moving,
@@ -351,8 +365,9 @@ static void check_holders(struct report *r, bool nodes_absent)
     if (c->unavailable) {
         p = problem_add(r, PROBLEM_HOLDERS_UNAVAILABLE, 0, "%" PRIu64 " of %" PRIu64 " holder groups have too few nodes up to be read",
                         c->unavailable, c->total);
-        p->cure = nodes_absent ? report_text(r, "%s. If those are permanently lost, `tercet recover` shows how to continue", p->cure)
-                               : add_disks;
+        p->cure = nodes_absent ? report_text(r, "%s%s. If the disks are permanently lost, `tercet recover` shows how to continue", p->cure,
+                                             old_disk_action(r))
+                               : report_text(r, "%s%s", add_disks, old_disk_action(r));
     }
     if (c->degraded) {
         p = problem_add(r, PROBLEM_HOLDERS_DEGRADED, 0, "%" PRIu64 " of %" PRIu64 " holder groups are degraded (missing a node)",

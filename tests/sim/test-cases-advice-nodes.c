@@ -133,6 +133,62 @@ START_TEST(the_first_snapshot_waits_for_a_node)
 }
 END_TEST
 
+/* ---- two disks ---- */
+
+static void exchange_disk(uint32_t node)
+{
+    store_kill(node_at(node));
+    sim_node_exchange_disk(node_at(node)->node);
+    store_boot(node_at(node));
+}
+
+static void break_disk(uint32_t node, int error)
+{
+    for (unsigned op = 0; op < SIM_DISK_OPS; op++)
+        sim_disk_break(node_disk(node), op, error);
+}
+
+/* Node 3 does not know yet, because it has had nothing to read or write. */
+START_TEST(an_idle_disk_has_died_before_a_replacement)
+{
+    uint64_t old;
+
+    (void)start_with_file(3);
+    await_health();
+    old = cluster_store_of(scene.c, 2);
+    break_disk(3, -TC_E_IO);
+    exchange_disk(2);
+    run_ms(20000);
+    ck_assert_uint_eq(cluster_store_of(scene.c, 2), old);
+    allow_entries(4);
+    FOLLOW(NODE_EMPTY, "Keep the old disk and its files") {
+        exchange_disk(2);
+        break_disk(3, 0);
+        store_kill(node_at(3));
+        store_boot(node_at(3));
+    }
+}
+END_TEST
+
+START_TEST(a_node_stops_as_a_replacement_begins)
+{
+    uint64_t old;
+
+    (void)start_with_file(3);
+    old = cluster_store_of(scene.c, 2);
+    exchange_disk(2);
+    while (cluster_store_of(scene.c, 2) == old)
+        run_ms(1);
+    store_kill(node_at(3));
+    allow_entries(3);
+    FOLLOW(NODE_DOWN, "check `systemctl status tercet-storage@3`") {
+        FOLLOW(PGS_UNAVAILABLE, "If you still have the old disk of storage node 2, restart that node with it")
+            exchange_disk(2);
+        store_boot(node_at(3));
+    }
+}
+END_TEST
+
 /* ---- corruption ---- */
 
 START_TEST(the_only_intact_replica_is_down)
@@ -321,7 +377,8 @@ int main(void)
         only_one_node_has_started, a_cluster_begins_with_one_node, one_node_survives, a_node_misses_writes, two_nodes_stop,
         the_first_snapshot_waits_for_a_node, the_only_intact_replica_is_down, an_index_is_corrupt_while_the_other_nodes_are_down,
         a_scrub_is_too_slow, maintenance_ends, a_drain_is_completed, a_drain_has_nowhere_to_go, a_drained_node_waits_for_a_repair,
-        a_drained_node_keeps_a_damaged_file, the_replication_factor_is_raised, a_node_stops_during_a_change, a_blocked_change_is_undone,
+        a_drained_node_keeps_a_damaged_file, the_replication_factor_is_raised, a_node_stops_during_a_change,
+                                  an_idle_disk_has_died_before_a_replacement, a_node_stops_as_a_replacement_begins, a_blocked_change_is_undone,
     };
 
     return cases_run("advice-nodes", tests, ARRAY_SIZE(tests));
