@@ -7,6 +7,7 @@
 
 #include "admin/topology.h"
 #include "common/base/text.h"
+#include "common/wire/classes.h"
 
 #define MACHINES_NAMED 3 /* in a verdict */
 
@@ -88,6 +89,11 @@ static void describe_risk(const struct critical *c, struct tolerance *v)
     append(v, " could block %s, because ", c->metadata ? "the whole filesystem" : "reads and writes");
 }
 
+static bool takes_replicas(const struct topology *t, const struct daemon *d)
+{
+    return !d->drained && (!*t->leader->default_disks || strcmp(d->node->kind, t->leader->default_disks) == 0);
+}
+
 static uint32_t storage_machines(const struct topology *t)
 {
     uint32_t n = 0;
@@ -95,13 +101,23 @@ static uint32_t storage_machines(const struct topology *t)
     for (uint32_t i = t->n_servers; i < t->n_daemons; i++) {
         uint32_t first = t->n_servers;
 
-        if (t->daemons[i].drained)
+        if (!takes_replicas(t, &t->daemons[i]))
             continue;
-        while (t->daemons[first].drained || strcmp(t->daemons[first].machine, t->daemons[i].machine) != 0)
+        while (!takes_replicas(t, &t->daemons[first]) || strcmp(t->daemons[first].machine, t->daemons[i].machine) != 0)
             first++;
         n += first == i;
     }
     return n;
+}
+
+/* Disks of another kind would take no replicas. */
+static const char *join_action(const struct topology *t, const char *otherwise)
+{
+    if (strcmp(t->leader->default_disks, disk_kind_name(DISK_SSD)) == 0)
+        return "add an SSD with `tercet join HOST DIR` on a server that has no storage node of that kind in service";
+    if (strcmp(t->leader->default_disks, disk_kind_name(DISK_HDD)) == 0)
+        return "add a hard disk with `tercet join HOST DIR` on a server that has no storage node of that kind in service";
+    return otherwise;
 }
 
 static void describe_holders(const struct topology *t, struct tolerance *v)
@@ -174,7 +190,7 @@ static void describe_cause(const struct topology *t, const struct critical *c, s
     } else if (t->replaced && !moving && storage_machines(t) < t->n) {
         append(v, "replicas are missing, and too few servers have a storage node");
         v->cause = PROBLEM_PGS_DEGRADED;
-        v->action = "run `tercet join HOST DIR` on a server that has no storage node";
+        v->action = join_action(t, "run `tercet join HOST DIR` on a server that has no storage node");
     } else if (t->replaced || moving) {
         append(v, "replicas are being rebuilt or moved");
         v->settling = true;
@@ -186,7 +202,7 @@ static void describe_cause(const struct topology *t, const struct critical *c, s
         v->action = "repair that first, and do not stop any other machine";
     } else if (storage_machines(t) < t->n) {
         append(v, "some placement groups have several replicas on one machine");
-        v->action = "run `tercet join HOST DIR` on a server that has no storage node in service";
+        v->action = join_action(t, "run `tercet join HOST DIR` on a server that has no storage node in service");
     } else {
         append(v, "some placement groups %s several replicas on one machine", t->sets ? "have" : "may have");
         v->cause = PROBLEM_ZONES_MISSING;
