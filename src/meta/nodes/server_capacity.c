@@ -308,13 +308,30 @@ static double leaving_bytes(struct meta_server *s, const struct space *space)
     return held > 0 ? bytes / held : 0;
 }
 
+/* The fragments of failed nodes that the others still have to take over, estimated from what those hold for each holder group. */
+static double fragments_due(const struct space *space, const struct meta_status *d)
+{
+    double bytes = 0, held = 0, due = 0;
+
+    for (uint32_t i = 0; i < space->n_stores; i++) {
+        const struct placement_store *node = &space->stores[i];
+
+        if (node->foreign)
+            continue;
+        bytes += node->alive ? (double)space->nodes[i].fragment_bytes : 0;
+        held += node->alive ? (double)d->stores.items[i].holder_groups : 0;
+        due += !node->alive && node->role == PLACEMENT_OUT ? (double)d->stores.items[i].holder_groups : 0;
+    }
+    return held > 0 ? bytes * due / held : 0;
+}
+
 /* How many bytes of files the stripes hold in the space that one byte takes as replicas. Deleting such files frees that much less. */
 static double stripe_density(const struct space *space, double striped)
 {
     double fragments = 1;
 
     for (uint32_t i = 0; i < space->n_stores; i++)
-        fragments += space->stores[i].alive ? (double)space->nodes[i].fragment_bytes : 0;
+        fragments += space->stores[i].gone ? 0 : (double)space->nodes[i].fragment_bytes;
     return fmax(striped * space->n / fragments, 1);
 }
 
@@ -325,14 +342,14 @@ static double stripe_density(const struct space *space, double striped)
 static void add_fill(struct meta_server *s, const struct space *space, const struct space_outlook *o, bool moving, struct meta_status *d)
 {
     uint64_t names, blocks;
-    const double striped = migration_striped(s);
+    const double striped = migration_striped(s), due = fragments_due(space, d);
     double deleted_stripes, trash, live, taken, files, fill, fullest = 0;
 
     fsm_trash_usage(s->fsm, &names, &blocks);
     deleted_stripes = fmin((double)blocks * BLOCK_SIZE / (striped + 1), 1); /* a fraction */
     trash = (fmax((double)blocks * BLOCK_SIZE - striped, 0) + leaving_bytes(s, space)) * space->cost;
     live = fmax((double)o->stored - trash, 0);
-    taken = live + (double)o->striped * (1 - deleted_stripes);
+    taken = live + ((double)o->striped + due * space->cost / space->n) * (1 - deleted_stripes);
     fill = taken / (double)o->usable;
     if (!moving) {
         fullest = fullest_node(s, space, trash, deleted_stripes);
