@@ -10,6 +10,7 @@ meta_fsm_sources = files(
   'fsm/fsm.c',
   'fsm/fsm_abandon.c',
   'fsm/fsm_ancestors.c',
+  'fsm/fsm_preload.c',
   'fsm/fsm_attr.c',
   'fsm/fsm_cluster.c',
   'fsm/fsm_delegation.c',

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests that the metadata servers stay within the limit of a step when thousands of sessions end at once, and in the status of the
- * largest cluster (PROTOCOL 9.10). The simulator aborts a step that exceeds it. Times are simulated.
+ * Tests that the metadata servers stay within the limit of a step when thousands of sessions end at once, at the bottom of a deep tree, and
+ * in the status of the largest cluster (PROTOCOL 9.10). The simulator aborts a step that exceeds it. Times are simulated.
  */
 #include <jansson.h>
 #include <stdio.h>
 
 #include "common/base/log.h"
 #include "common/base/work.h"
-#include "meta/quota/quota.h"
+#include "meta/fsm/fsm_int.h"
 #include "unit/meta-crowd.h"
+#include "unit/op-batch.h"
 
 enum { SESSIONS = 10000 };
 
@@ -221,6 +222,83 @@ START_TEST(the_next_leader_completes_a_revocation)
 }
 END_TEST
 
+/* ---- deep trees ---- */
+
+enum { DEPTH = 17000 }; /* Reading all ancestors exceeds the limit of a step. */
+
+static struct op_batch batch;
+
+static void batch_send(void)
+{
+    struct stream_req req = op_batch_request(&batch, ++batch.batch);
+
+    ck_assert_int_eq(ASK(A, MSG_STREAM, stream_req, req, stream_res, &batch.res), 0);
+    ck_assert_uint_eq(batch.res.status, 0);
+    batch.first += batch.n;
+    op_batch_clear(&batch);
+}
+
+static struct entry_res make_in(uint64_t dir, const char *name, uint32_t type, uint32_t want)
+{
+    struct make_req req = {.ctx.watermark = A->seq, .parent = dir, .name = wire_str_of(name), .mode = type | 0755, .want = want,
+                           .takes_credit = true};
+    struct entry_res res;
+
+    ck_assert_int_eq(ASK(A, MSG_MAKE, make_req, req, entry_res, &res), 0);
+    return res;
+}
+
+static void caches_drop(void)
+{
+    sim_run_until(s, in_ms(100));
+    for (unsigned i = 0; i < MEMBERS; i++)
+        inode_cache_drop(meta_server_fsm(members[i].server));
+}
+
+START_TEST(operations_at_the_bottom_of_a_deep_tree)
+{
+    const uint64_t top = dir_with_quota();
+    struct statfs_req statfs = {0};
+    struct statfs_res space;
+    struct lookup_req lookup;
+    struct unlink_req unlink;
+    struct entry_res file, dir;
+    uint64_t bottom = top;
+
+    only = leader();
+    for (unsigned i = 0; i < DEPTH; i++)
+        bottom = make_in(bottom, "d", S_IFDIR, 0).attr.ino;
+    restart();
+    ck_assert(list(A, NULL, 0) == 0 && list(B, NULL, 0) == 0);
+    sim_run_until(s, in_ms(600));
+    (void)make_in(top, "beside", S_IFREG, 0); /* The quota needs the usage that is still pending at the bottom. */
+    caches_drop();
+    file = make_in(bottom, "f", S_IFREG, LEASE_X);
+    caches_drop();
+    ck_assert_int_eq(commit(A, &file.grant, 99, COMMIT_RELEASE, 0, NULL), 0);
+    caches_drop();
+    lookup = (struct lookup_req){.parent = bottom, .name = wire_str_of("f")};
+    ck_assert_int_eq(ASK(A, MSG_LOOKUP, lookup_req, lookup, entry_res, &file), 0);
+    ck_assert_uint_eq(file.attr.size, 99);
+    caches_drop();
+    statfs.ino = bottom;
+    ck_assert_int_eq(ASK(A, MSG_STATFS, statfs_req, statfs, statfs_res, &space), 0);
+    caches_drop();
+    dir = make_in(bottom, "delegated", S_IFDIR, LEASE_X);
+    batch = (struct op_batch){.first = 1, .time = 1};
+    batch_send();
+    batch.ino = batch.res.ino_from;
+    caches_drop();
+    op_batch_make(&batch, dir.attr.ino, "link", S_IFLNK | 0777);
+    op_batch_end(&batch, dir.attr.ino);
+    batch_send();
+    caches_drop();
+    unlink = (struct unlink_req){.parent = bottom, .name = lookup.name};
+    ck_assert_int_eq(ASK(A, MSG_UNLINK, unlink_req, unlink, entry_res, NULL), 0);
+    sim_run_until(s, in_ms(3000));
+}
+END_TEST
+
 /* ---- status ---- */
 
 enum { NODES = 1024, GROUPS = 65535 };
@@ -300,7 +378,8 @@ int main(void)
                                   silent_sessions_return_their_credits,
                                   suspended_clients_lose_their_leases_in_steps,
                                   a_revocation_returns_when_all_sessions_have_ended,
-                                  the_next_leader_completes_a_revocation};
+                                  the_next_leader_completes_a_revocation,
+                                  operations_at_the_bottom_of_a_deep_tree};
     Suite *suite = suite_create("meta-bounds");
     TCase *all = tcase_create("all"), *largest = tcase_create("largest");
     SRunner *runner = srunner_create(suite);

@@ -154,7 +154,8 @@ static void on_failed(void *arg, int err)
     ((struct member *)arg)->failed = true;
 }
 
-static const struct replica_ops ops = {on_apply, on_leader, on_lost, on_take, on_installed, NULL, NULL, on_failed};
+static const struct replica_ops ops = {.apply = on_apply, .leader_changed = on_leader, .lost = on_lost, .snapshot_take = on_take,
+                                       .snapshot_installed = on_installed, .failed = on_failed};
 
 static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *payload)
 {

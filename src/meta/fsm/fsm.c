@@ -66,6 +66,7 @@ int fsm_open(struct kv *kv, struct fsm **ret_fsm)
         fsm_close(f);
         return r == -TC_E_NOENT ? -TC_E_DAMAGED : r;
     }
+    usage_preload(f);
     *ret_fsm = f;
     return 0;
 }

@@ -27,7 +27,7 @@ static struct inode *next_above(struct fsm *f, const struct inode *dir, uint64_t
     return fsm_inode_get(f, s->to && s->tree_version == f->tree_version && s->stop == stop ? s->to : dir->parent);
 }
 
-const struct inode *dir_skip(struct fsm *f, const struct inode *dir, uint64_t stop)
+static const struct inode *skip(struct fsm *f, const struct inode *dir, uint64_t stop, const struct work_budget *budget)
 {
     const struct inode *end = dir;
 
@@ -38,12 +38,22 @@ const struct inode *dir_skip(struct fsm *f, const struct inode *dir, uint64_t st
     do {
         work_count(WORK_ITEMS, 1);
         end = next_above(f, end, stop);
-    } while (dir_is_plain(f, end) && end->ino != stop);
+    } while (dir_is_plain(f, end) && end->ino != stop && (!budget || work_left(budget)));
     for (struct inode *at = end ? fsm_inode_get(f, dir->ino) : NULL, *next; at && at != end; at = next) {
         next = next_above(f, at, stop);
         at->shortcuts[stop != 0] = (struct dir_shortcut){.tree_version = f->tree_version, .stop = stop, .to = end->ino};
     }
     return end;
+}
+
+const struct inode *dir_skip(struct fsm *f, const struct inode *dir, uint64_t stop)
+{
+    return skip(f, dir, stop, NULL);
+}
+
+const struct inode *dir_skip_within(struct fsm *f, const struct inode *dir, const struct work_budget *budget)
+{
+    return skip(f, dir, 0, budget);
 }
 
 void dir_skips_end(struct fsm *f, struct inode *dir)

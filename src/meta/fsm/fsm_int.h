@@ -484,6 +484,9 @@ void range_widen(struct fsm *f, const struct key *k); /* The row @k is being put
 bool dir_is_plain(struct fsm *f, const struct inode *dir);
 /* Returns the nearest directory at or above @dir that is not plain, or that has the number @stop. @dir may be NULL, and @stop 0. */
 const struct inode *dir_skip(struct fsm *f, const struct inode *dir, uint64_t stop);
+/* The same without a stop, but it returns a plain directory if @budget ends there. */
+struct work_budget;
+const struct inode *dir_skip_within(struct fsm *f, const struct inode *dir, const struct work_budget *budget);
 /* Call this when @dir stops being plain. With NULL, it may be any directory. */
 void dir_skips_end(struct fsm *f, struct inode *dir);
 

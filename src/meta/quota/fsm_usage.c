@@ -95,6 +95,13 @@ static struct fsm_below quota_pending(struct fsm *f, const struct quota *q)
     return q->spread == f->quota->spread ? q->pending : (struct fsm_below){0};
 }
 
+void usage_preload(struct fsm *f)
+{
+    if (f->quota->n)
+        (void)quota_pending(f, &f->quota->list[0]);
+    f->io_error = 0; /* The operation that needs that row reports it. */
+}
+
 /* Returns n_sums() if @dir has no pending change. */
 static uint32_t sum_index(const struct fsm *f, uint64_t dir)
 {

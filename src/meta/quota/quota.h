@@ -97,6 +97,8 @@ void usage_adjust(struct fsm *f, const struct inode *dir, const struct fsm_below
 struct fsm_below usage_below(struct fsm *f, uint64_t ino);
 /* Call this at the end of each log entry, before its inodes are written. */
 void usage_finish(struct fsm *f);
+/* Walks from the pending changes to their quotas, which the first operation below any quota would otherwise have to do. */
+void usage_preload(struct fsm *f);
 /* Call this before the feature level is raised to @level. */
 void usage_level(struct fsm *f, uint32_t level);
 int op_usage(struct fsm *f, const struct cmd_usage *cmd);

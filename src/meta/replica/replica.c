@@ -307,6 +307,8 @@ static void work_apply(struct replica *r)
 
         ASSERT(at);
         e = *at; /* the callback may propose, which moves it; its data stays */
+        if (r->ops->prepare && !r->ops->prepare(r->arg, e.index, replica_entry_data(&e)))
+            break;
         r->ops->apply(r->arg, e.index, e.term, replica_entry_data(&e), cookie_of(r, e.index, e.term));
         r->applied = e.index;
     }

@@ -37,6 +37,8 @@ struct replica_ops {
      * the term it was proposed in, else NULL. The changes and the applied index go into one kv batch.
      */
     void (*apply)(void *arg, uint64_t index, uint64_t term, struct slice data, void *cookie);
+    /* Called before apply(). If it returns false, it is called again in a later step, and the entry waits. May be NULL. */
+    bool (*prepare)(void *arg, uint64_t index, struct slice data);
     /* @leader 0: unknown. @self: this member leads; its lease begins a little later, when its first
      * entry is applied (replica_lease_valid). Also called when the term changes under the same leader. */
     void (*leader_changed)(void *arg, uint64_t term, uint32_t leader, bool self);

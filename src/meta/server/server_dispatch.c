@@ -3,7 +3,8 @@
  * The member's port: what comes in and goes to whom, and answers.
  *
  * Requests for the leader that arrive between its election and its first applied entry, or while its lease is
- * unsure, are held and dispatched when it is ready; they are redirected when it stops to lead.
+ * unsure, are held and dispatched when it is ready; they are redirected when it stops to lead. A request at the bottom of a deep tree is
+ * also held while the leader reads its ancestors.
  */
 #include "common/wire/class_notices.h"
 #include "meta/server/server_expiry.h"
@@ -99,6 +100,7 @@ void server_hold(struct meta_server *s, uint64_t peer, struct buf *head, struct 
     h->head = buf_ref(head);
     h->payload = payload ? buf_ref(payload) : NULL;
     h->at = env_now(s->env);
+    h->preload = s->preload.request;
     DL_APPEND(s->held, h);
     s->n_held++;
     s->held_bytes += head->len;
@@ -121,8 +123,10 @@ void server_held_release(struct meta_server *s, bool drop)
         s->n_held--;
         s->held_bytes -= h->head->len;
         step_part(STEP_TASK, "held requests");
+        s->preload.request = h->preload;
         if (!drop && now - h->at < 3 * NS_PER_S)
             server_dispatch(s, h->peer, h->head, h->payload);
+        s->preload.request = (struct fsm_preload){0};
         buf_unref(h->head);
         buf_unref(h->payload);
         free(h);
@@ -305,6 +309,20 @@ static bool has_ctx(const struct wire_schema *schema)
     return schema->n_fields && schema->fields[0].kind == WIRE_SUB && schema->fields[0].sub == &req_ctx_schema;
 }
 
+/* Holds @q for a later step if it needs the ancestors of its inodes, and they take more than one budget to read. */
+static bool ancestors_hold(struct meta_server *s, const struct request *q, struct buf *head, struct buf *payload)
+{
+    const bool walks = (ns_op_find(q->type) && q->type != MSG_STREAM) || q->type == MSG_STATFS || q->type == MSG_QUOTA;
+    const bool holds = walks && !fsm_preload_request(s->fsm, schema_of(q->type, WIRE_REQUEST), q->msg, &s->preload.request);
+
+    if (holds) {
+        server_hold(s, q->peer, head, payload);
+        server_turn(s);
+    }
+    s->preload.request = (struct fsm_preload){0};
+    return holds;
+}
+
 /* A well-formed request of a known type. */
 static void dispatch_request(struct meta_server *s, const struct wire_header *h, struct request *q, struct buf *head,
                              struct buf *payload)
@@ -375,7 +393,7 @@ static void dispatch_request(struct meta_server *s, const struct wire_header *h,
     }
     if ((q->ctx || q->type == MSG_SESSION_OPEN) && abandon_quiesces(s))
         return; /* the client asks again */
-    if (!evict_refuses(s, q) && !stream_holds(s, q, head, payload))
+    if (!evict_refuses(s, q) && !stream_holds(s, q, head, payload) && !ancestors_hold(s, q, head, payload))
         dispatch_leader(s, q);
 }
 

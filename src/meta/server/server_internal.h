@@ -38,6 +38,7 @@
 
 #include "common/status/status.h"
 #include "common/store/aside.h"
+#include "meta/fsm/fsm_preload.h"
 #include "common/base/build.h"
 #include "common/base/log.h"
 #include "common/fiber/fiber.h"
@@ -375,6 +376,7 @@ struct held {
     uint64_t peer;
     struct buf *head, *payload;
     uint64_t at;
+    struct fsm_preload preload;
     struct held *prev, *next;
 };
 
@@ -415,6 +417,11 @@ struct meta_server {
     struct held *held;
     unsigned n_held;
     size_t held_bytes;
+    struct {
+        struct fsm_preload request; /* of the one that is being dispatched */
+        struct fsm_preload entry;   /* of the one with this index */
+        uint64_t index;
+    } preload;
     struct anywhere *anywhere; /* reads that wait for their index */
     unsigned n_anywhere;
     struct meta_store *stores;

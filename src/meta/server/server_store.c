@@ -23,6 +23,19 @@ void server_formatted(struct meta_server *s)
     }
 }
 
+static bool on_prepare(void *arg, uint64_t index, struct slice data)
+{
+    struct meta_server *s = arg;
+
+    if (s->failed)
+        return true;
+    step_part(STEP_TASK, "ancestors");
+    if (s->preload.index != index)
+        s->preload.entry = (struct fsm_preload){0};
+    s->preload.index = index;
+    return fsm_preload_entry(s->fsm, data, &s->preload.entry);
+}
+
 static void on_apply(void *arg, uint64_t index, uint64_t term, struct slice data, void *cookie)
 {
     struct meta_server *s = arg;
@@ -168,6 +181,7 @@ static void on_failed(void *arg, int err)
 }
 
 const struct replica_ops server_replica_ops = {
+    .prepare = on_prepare,
     .apply = on_apply,
     .leader_changed = on_leader_changed,
     .lost = on_lost,
