@@ -366,6 +366,7 @@ const struct stats_hist *chunk_store_syncs(const struct chunk_store *cs)
 void chunk_store_stats(const struct chunk_store *cs, struct chunk_store_stats *st)
 {
     uint64_t left = space_left(cs, 0, 0);
+    const bool inodes_limit = left + cs->sharing * cs->space_taken < cs->space_free; /* once the accepted writes have their files */
 
     *st = (struct chunk_store_stats){
         .chunks = cs->n_chunks,
@@ -376,7 +377,7 @@ void chunk_store_stats(const struct chunk_store *cs, struct chunk_store_stats *s
         .fragment_bytes = cs->fragments->totals.bytes,
         .total = cs->space_total,
         .disk = cs->space_disk,
-        .few_files = cs->space_few_files,
+        .few_files = cs->space_few_files || inodes_limit,
         .free = left - MIN(left, cs->reserve),
         .space = left,
         .reserve = cs->reserve,
