@@ -352,6 +352,7 @@ static int attempt(struct fiber *f, void *patient)
         LOG_INFO("storage", "repaired a corrupt chunk", "ino=%llu index=%u", (unsigned long long)p->key.ino, p->key.index);
         c->save_wanted = true;
         patient_free(p);
+        env_timer_set(c->s->env, &c->timer, env_now(c->s->env)); /* Another patient may be waiting for its place. */
     }
     return 0;
 }
