@@ -19,6 +19,7 @@
 #define RETRY_NS (250 * NS_PER_MS)
 #define LEADER_RETRY_NS (2 * NS_PER_S)
 #define PAGE_CHUNKS 256u
+#define SKIP_CHUNKS 128u
 
 enum refill_state { IDLE, READING, LISTING };
 
@@ -35,6 +36,7 @@ struct refill { /* NOLINT(clang-analyzer-optin.performance.Padding): a node has 
     struct chunk_read item;
     struct chunk_read_op read;
     bool reading;
+    bool skipping; /* The last chunk was a placeholder. */
 
     struct rpc_call call;
     uint64_t epoch;
@@ -98,20 +100,32 @@ static void read_done(struct chunk_read_op *op)
         wake(f, 0);
 }
 
+/* Such a chunk has no data to lose, and a sparse file can have thousands. */
+static bool is_placeholder(const struct chunk_digest *d)
+{
+    return d->damaged && !d->blocks;
+}
+
 static void read_next(struct refill *f)
 {
-    struct chunk_digest next;
-    uint32_t n = 1;
+    struct chunk_digest page[SKIP_CHUNKS];
+    uint32_t n = f->skipping ? SKIP_CHUNKS : 1, at = 0;
     bool eof;
-    int r = chunk_store_manifest(f->s->cs, f->pg, f->resume ? &f->after : NULL, &next, &n, &eof);
+    int r = chunk_store_manifest(f->s->cs, f->pg, f->resume ? &f->after : NULL, page, &n, &eof);
 
-    if (r < 0 || n == 0 || chunk_key_cmp(&next.key, &f->span.last) > 0) {
+    while (r == 0 && at + 1 < n && is_placeholder(&page[at]))
+        at++;
+    if (r < 0 || n == 0 || chunk_key_cmp(&page[at].key, &f->span.last) > 0) {
         end(f, r);
         return;
     }
-    f->after = next.key;
+    f->after = page[at].key;
     f->resume = true;
-    read_chunk(f, 0);
+    f->skipping = is_placeholder(&page[at]);
+    if (f->skipping)
+        wake(f, 0);
+    else
+        read_chunk(f, 0);
 }
 
 /* ---- rows ---- */
