@@ -5,6 +5,9 @@
  * may see another version, and a clone may have overwritten it.
  */
 #include "admin/damaged.h"
+
+#include <uthash.h>
+
 #include "admin/stripe_scan.h"
 #include "namespace/version_id.h"
 
@@ -24,6 +27,12 @@ struct unknown_version {
     bool named, shown;      /* Some file uses its inode, and some file would show it. */
 };
 
+/* What the file gaps of an inode cover in all placement groups. */
+struct known_gap {
+    struct file_gap gap;
+    UT_hash_handle hh;
+};
+
 struct damage_search {
     struct damaged *d;
     struct storage_query *query;
@@ -32,6 +41,7 @@ struct damage_search {
     bool too_many; /* The nodes have listed more than DAMAGED_CHUNKS_MAX. */
     struct unknown_version *unknown;
     uint32_t n_unknown;
+    struct known_gap *gaps; /* a hash by inode */
     struct damaged_file file; /* the one that is being compared */
     void (*compare)(struct replica_walk *c, const struct chunk_replicas *k); /* that of verify.c */
 };
@@ -136,6 +146,27 @@ static void cover_listed(const struct damage_search *s, struct data_file *f)
     f->layers[0].size = (uint64_t)f->chunks * DATA_CHUNK_BYTES;
 }
 
+/* Notes the part of the file that lies in a file gap of any of its layers. */
+static void note_gaps(struct damage_search *s, const struct data_file *f)
+{
+    uint64_t from = UINT64_MAX, to = 0;
+
+    for (const struct data_layer *layer = f->layers; layer < f->layers + f->n_layers; layer++) {
+        const uint64_t size = MIN(layer->size, MAX(f->size, f->layers[0].size));
+        const struct known_gap *k;
+
+        HASH_FIND(hh, s->gaps, &layer->ino, sizeof(layer->ino), k);
+        if (k && (uint64_t)k->gap.first * DATA_CHUNK_BYTES < size) {
+            from = MIN(from, (uint64_t)k->gap.first * DATA_CHUNK_BYTES);
+            to = MAX(to, MIN(((uint64_t)k->gap.last + 1) * DATA_CHUNK_BYTES, size));
+        }
+    }
+    if (from < to) {
+        STATUS_SET(&s->file, gap_offset, from);
+        STATUS_SET(&s->file, gap_length, to - from);
+    }
+}
+
 /* Adds @named to the report if it is affected. Returns false if the report is full. */
 static bool compare_file(struct damage_search *s, const struct named_file *named)
 {
@@ -156,7 +187,8 @@ static bool compare_file(struct damage_search *s, const struct named_file *named
         if (s->too_many && s->file.lost_bytes >= LOST_BYTES_ENOUGH)
             break;
     }
-    if (!s->file.ranges.n)
+    note_gaps(s, &c->file);
+    if (!s->file.ranges.n && !s->file.gap_length)
         return true;
     if (report->files.n == DAMAGED_FILES_MAX) {
         report->truncated = true;
@@ -278,6 +310,24 @@ static void add_chunk(void *search, struct chunk_id id)
     s->d->chunks[s->n_chunks++] = id;
 }
 
+static void add_gap(struct damage_search *s, struct file_gap gap)
+{
+    struct known_gap *k;
+
+    HASH_FIND(hh, s->gaps, &gap.ino, sizeof(gap.ino), k);
+    if (!k && HASH_COUNT(s->gaps) == DAMAGED_FILES_MAX) {
+        s->d->report.truncated = true;
+        return;
+    }
+    if (!k) {
+        k = status_keep(s->pool, tc_calloc(1, sizeof(*k)));
+        k->gap = gap;
+        HASH_ADD(hh, s->gaps, gap.ino, sizeof(gap.ino), k);
+    }
+    k->gap = (struct file_gap){gap.ino, MIN(gap.first, k->gap.first), MAX(gap.last, k->gap.last)};
+    s->d->file_gaps = true;
+}
+
 static int list_chunks(struct damage_search *s, const struct map_store *node)
 {
     const size_t mark = fiber_mark(s->query->f);
@@ -289,6 +339,8 @@ static int list_chunks(struct damage_search *s, const struct map_store *node)
 
         for (uint32_t i = 0; r == 0 && i < res.chunks.n; i++)
             add_chunk(s, res.chunks.items[i]);
+        for (uint32_t i = 0; r == 0 && i < res.gaps.n; i++)
+            add_gap(s, res.gaps.items[i]);
         fiber_release(s->query->f, mark);
         if (r < 0 || !res.has_next)
             return r;
@@ -447,6 +499,7 @@ int damaged_find(struct fiber *f, const struct tool_members *m, struct damaged *
         r = -TC_E_UNREACHABLE;
     }
     d->verify.c.arg = NULL;
+    HASH_CLEAR(hh, s.gaps);
     if (report->files.n)
         qsort(report->files.items, report->files.n, sizeof(*report->files.items), by_path);
     report->complete = !report->truncated && !report->unanswered_nodes.n && !report->nodes_with_gaps.n;

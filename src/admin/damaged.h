@@ -21,7 +21,9 @@ STATUS_DECLARE(damaged_range, DAMAGED_RANGE)
 #define DAMAGED_FILE(F) \
     F(ALWAYS, text, path) F(OPTIONAL, text, snapshot) F(ALWAYS, flag, in_trash) F(ALWAYS, u64, inode) F(ALWAYS, u64, size) \
     F(ALWAYS, u64, lost_bytes) F(ALWAYS, u64, unconfirmed_bytes) F(ALWAYS, u64, unavailable_bytes) F(ALWAYS, list, ranges, damaged_range) \
-    F(OPTIONAL, text, version) /* of a noncurrent version in a versioned directory */
+    F(OPTIONAL, text, version) /* of a noncurrent version in a versioned directory */ \
+    /* Any hole in this part may be unreadable, although `ranges` does not list it (PROTOCOL 4.15). */ \
+    F(OPTIONAL, u64, gap_offset) F(OPTIONAL, u64, gap_length)
 STATUS_DECLARE(damaged_file, DAMAGED_FILE)
 
 /*
@@ -39,6 +41,7 @@ struct damaged {
     bool thorough; /* The caller sets this to have all stubs checked, even if the status shows no sign of lost fragments. */
     struct damage_report report;
     struct chunk_id *chunks; /* the report's `corrupt_chunks`, in the order of chunk_id_cmp() */
+    bool file_gaps;          /* Some of their files have lost chunks that are not among them. */
     const char *why;         /* why there is no report */
     struct verify verify;
 };

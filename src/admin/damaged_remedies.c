@@ -88,7 +88,7 @@ int damaged_acknowledge(struct damaged *d)
     struct leader_reply reply;
     int r;
 
-    if ((d->report.truncated || !list_ranges(d, false, &list)) && !list_ranges(d, true, &list))
+    if ((d->report.truncated || d->file_gaps || !list_ranges(d, false, &list)) && !list_ranges(d, true, &list))
         return -TC_E_LIMIT;
     r = leader_ask(q->f, &q->members, &req, &reply);
     leader_reply_fini(&reply);

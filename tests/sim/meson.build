@@ -78,7 +78,7 @@ endforeach
 # Scripted cases that use src/admin.
 foreach cases : ['test-cases-admin',
   'test-cases-audit', 'test-cases-rows', 'test-cases-fragment-repair', 'test-cases-holder-status', 'test-cases-promises',
-  'test-cases-rescue', 'test-cases-sites']
+  'test-cases-rescue', 'test-cases-sites', 'test-cases-file-gaps']
   test(cases,
     executable(cases, cases + '.c', link_with: [scene_lib, cluster_lib], include_directories: tests_inc,
       override_options: cold_code, dependencies: [check_dep, sim_dep, meta_dep, storage_dep, client_dep, admin_dep]),

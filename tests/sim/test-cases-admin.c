@@ -232,7 +232,7 @@ static bool gaps_closed(struct cluster *c)
 static bool find_three_files(struct fiber *f)
 {
     struct damaged d = {0};
-    bool found = damaged_find(f, &servers, &d) == 0 && d.report.files.n == 3 && d.report.truncated;
+    bool found = damaged_find(f, &servers, &d) == 0 && d.report.files.n == 3 && d.report.complete;
 
     damaged_fini(&d);
     return found;

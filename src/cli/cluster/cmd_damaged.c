@@ -38,6 +38,9 @@ void damaged_print_file(const struct damaged_file *f)
     if (f->ranges.n > RANGES_SHOWN)
         printf("  and further ranges, %s in all; --json lists them\n",
                format_bytes(f->lost_bytes + f->unconfirmed_bytes + f->unavailable_bytes, size));
+    if (f->gap_length)
+        printf("  and possibly any hole in bytes %" PRIu64 " to %" PRIu64 " (%s), which a lost index cannot tell from data\n",
+               f->gap_offset, f->gap_offset + f->gap_length - 1, format_bytes(f->gap_length, size));
 }
 
 static void print_report(const struct damage_report *r, bool acknowledged)
@@ -147,7 +150,7 @@ static int acknowledge(struct context *c, struct damaged *d)
     }
     if (!yes)
         return cli_fail(c->cli, FAIL_UNCONFIRMED, "nothing was changed. To acknowledge that these ranges%s are lost, add --yes",
-                        d->report.truncated ? ", and any others in these files," : "");
+                        d->report.truncated || d->file_gaps ? ", and any others in these files," : "");
     r = damaged_acknowledge(d);
     if (r == -TC_E_LIMIT)
         return cli_fail(c->cli, FAIL_REFUSED, "at most %u files can be acknowledged; restore or delete some first", LOSS_RANGES_MAX);

@@ -115,6 +115,10 @@ static void plan_file(struct acceptance *a, const struct damaged_file *f)
         planned.unconfirmed_bytes += p.length;
         p.target->planned[r->hole] += p.length;
     }
+    if (f->gap_length) {
+        STATUS_SET(&planned, gap_offset, f->gap_offset);
+        STATUS_SET(&planned, gap_length, f->gap_length);
+    }
     if (last)
         *STATUS_APPEND(&a->pool, a->plan.files) = planned;
 }
@@ -148,18 +152,23 @@ static int plan_make(struct acceptance *a)
 static void plan_print(const struct acceptance *a)
 {
     uint64_t holes = 0;
+    bool gaps = false;
     char size[16];
 
     for (size_t i = 0; i < a->first.report.corrupt_chunks; i++)
         holes += a->targets[i].planned[1];
-    STATUS_FOREACH(f, a->plan.files)
+    STATUS_FOREACH(f, a->plan.files) {
         damaged_print_file(f);
+        gaps = gaps || f->gap_length;
+    }
     if (a->plan.files.n)
         printf("\nThese ranges will be repaired from the surviving replica; files that share a chunk are repaired together. If that\n"
                "replica missed a write, they will contain older data. This cannot be undone.\n");
     if (holes)
         printf("The replica has no data for %s of them, which will read as zeros, or in a clone as the data of its source.\n",
                format_bytes(holes, size));
+    if (gaps)
+        printf("The holes that are not listed individually will read as zeros too.\n");
     STATUS_FOREACH(n, storage_query_leader(&a->first.verify.c.d)->nodes) { /* PROTOCOL 6.12 */
         if (n->kept_chunks && a->plan.files.n)
             printf("Storage node %u keeps former replicas, which are not consulted and may be deleted after the repair.\n", n->node);

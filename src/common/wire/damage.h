@@ -25,7 +25,8 @@ WIRE_DECLARE(damaged_chunks_req, DAMAGED_CHUNKS_REQ)
 
 #define DAMAGED_CHUNKS_RES(F, S, L) \
     L(chunk_id, chunks, 1, false) \
-    S(damaged_chunks_req, next, 2, false) /* absent at the end */
+    S(damaged_chunks_req, next, 2, false) /* absent at the end */ \
+    L(file_gap, gaps, 3, false)           /* of the files that have these chunks */
 WIRE_DECLARE(damaged_chunks_res, DAMAGED_CHUNKS_RES)
 
 /* The passes of FILES_OF, in order. */

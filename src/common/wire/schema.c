@@ -224,6 +224,7 @@ WIRE_DEFINE(read_result, READ_RESULT)
 WIRE_DEFINE(read_res, READ_RES)
 WIRE_DEFINE(manifest_req, MANIFEST_REQ)
 WIRE_DEFINE(manifest_item, MANIFEST_ITEM)
+WIRE_DEFINE(file_gap, FILE_GAP)
 WIRE_DEFINE(manifest_res, MANIFEST_RES)
 WIRE_DEFINE(digests_req, DIGESTS_REQ)
 WIRE_DEFINE(digests_res, DIGESTS_RES)
@@ -646,6 +647,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(read_res),
     ANY(manifest_req),
     ANY(manifest_item),
+    ANY(file_gap),
     ANY(manifest_res),
     ANY(digests_req),
     ANY(digests_res),

@@ -1724,7 +1724,8 @@ WIRE_DECLARE(read_res, READ_RES)
     F(u32, max, 7, true)                                                                       \
     F(boolean, resume, 8, false) /* after_* are meant */                                       \
     F(u64, store, 20, false)                                                                   \
-    F(boolean, partial, 27, false) /* A listing is wanted even if the index has a gap (PROTOCOL 4.15). */
+    F(boolean, partial, 27, false) /* A listing is wanted even if the index has a gap (PROTOCOL 4.15). */ \
+    F(u64, gaps_from, 28, false) /* The page's file gaps are wanted from this inode on. With 0, they count as a gap of the index. */
 WIRE_DECLARE(manifest_req, MANIFEST_REQ)
 
 #define MANIFEST_ITEM(F, S, L)                                                                 \
@@ -1735,11 +1736,17 @@ WIRE_DECLARE(manifest_req, MANIFEST_REQ)
     F(u32, blocks, 5, false)
 WIRE_DECLARE(manifest_item, MANIFEST_ITEM)
 
+/* The chunks of a file, up to and including `last`, that are unknown in a placement group unless they have a row (PROTOCOL 4.15). */
+#define FILE_GAP(F, S, L) F(u64, ino, 1, true) F(u32, first, 2, true) F(u32, last, 3, true)
+WIRE_DECLARE(file_gap, FILE_GAP)
+
 #define MANIFEST_RES(F, S, L)                                                                  \
     L(manifest_item, items, 1, false)                                                          \
     F(boolean, eof, 2, false)                                                                  \
     F(u64, pg_epoch, 3, false)                                                                 \
-    F(boolean, partial, 10, false) /* It has one. */
+    F(boolean, partial, 10, false) /* It has one. */                                           \
+    L(file_gap, gaps, 11, false)                                                               \
+    F(u64, gaps_next, 12, false) /* If not 0, the page may have further file gaps from this inode on. */
 WIRE_DECLARE(manifest_res, MANIFEST_RES)
 
 /* PROTOCOL 3.6 (a): newest recorded (size, mtime) over chunks [0, chunks) of the inode in this store's PGs. */

@@ -11,14 +11,14 @@ const EVERY = 300000; // Finding the names reads the whole namespace.
 
 /** @param {DamagedFile} file */
 function row({path, in_trash: inTrash, lost_bytes: lost, unconfirmed_bytes: unconfirmed, unavailable_bytes: unavailable, ranges,
-  version}) {
+  version, gap_offset: gap}) {
   const shown = ranges.slice(0, RANGES_SHOWN).map(r => `${number(r.offset)} to ${number(r.offset + r.length - 1)}`);
   const more = ranges.length > RANGES_SHOWN ? [`${number(ranges.length - RANGES_SHOWN)} more`] : [];
   return h('tr', null, h('th', {scope: 'row'}, visible(path), inTrash && h('small', null, 'In the trash'),
     version !== undefined && h('small', null, `Version ${version}`)),
     cell('Data', lost > 0 && state('error', `${size(lost)} lost`), unconfirmed > 0 && state('warning', `${size(unconfirmed)} unconfirmed`),
       unavailable > 0 && state('warning', `${size(unavailable)} unavailable`)),
-    cell('Bytes', joined([...shown, ...more])));
+    cell('Bytes', joined([...shown, ...more, ...gap === undefined ? [] : [`possibly any hole from ${number(gap)} on`]])));
 }
 
 /** @param {DamageReport} report */

@@ -99,7 +99,7 @@ interface Action {name: string, title: string, text: string, shell: string, addr
 
 interface DamagedFile {
   path: string, in_trash: boolean, version?: string, lost_bytes: number, unconfirmed_bytes: number, unavailable_bytes: number,
-  ranges: {offset: number, length: number}[],
+  ranges: {offset: number, length: number}[], gap_offset?: number,
 }
 interface DamageReport {files: DamagedFile[], complete: boolean}
 interface ClusterEvent {time: number, severity: string, type: string, text: string, omitted: number}

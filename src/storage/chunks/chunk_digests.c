@@ -20,6 +20,7 @@
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/wire/map_work.h"
+#include "storage/chunks/chunk_file_gaps.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/chunks/chunk_impl.h"
 
@@ -147,7 +148,7 @@ uint64_t chunk_store_digest(struct chunk_store *cs, uint64_t pg, const struct wo
     struct digest_sum sum = g->total;
 
     work_count(WORK_GROUPS, 1);
-    if (!g->known || chunk_store_gap(cs, pg).rows.any)
+    if (!g->known || chunk_store_gap(cs, pg).rows.any || chunk_store_has_file_gaps(cs, pg))
         return 0;
     for (const struct chunk *c = chunks_unmerged(cs, pg); c; c = c->group_next) {
         if (budget && !work_left(budget))

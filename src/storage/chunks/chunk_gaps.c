@@ -201,7 +201,7 @@ void chunk_store_gap_listed(struct chunk_store *cs, uint64_t pg)
     for (uint32_t i = 0; i < n && !cs->failed && !cs->kv_read_only; i++) {
         struct chunk *c;
 
-        if (chunk_get(cs, &keys[i], false, &c) < 0)
+        if (file_gap_hides(cs, &keys[i]) || chunk_get(cs, &keys[i], false, &c) < 0)
             continue;
         if (is_provisional(cs, &keys[i])) { /* Loading it may have found its new row corrupt. */
             chunk_store_absent(cs, &keys[i], all);
@@ -278,7 +278,7 @@ int gaps_load(struct chunk_store *cs)
     }
     r = kv_iter_error(it);
     kv_iter_free(it);
-    return r;
+    return r < 0 ? r : file_gaps_load(cs);
 }
 
 void gaps_free(struct chunk_store *cs)
@@ -286,7 +286,8 @@ void gaps_free(struct chunk_store *cs)
     while (cs->provisional)
         unmark_group(cs, cs->provisional->key.pg);
     free(TAKE(cs->gaps));
-    cs->n_gap_slots = cs->n_gaps = 0;
+    free(TAKE(cs->file_gaps));
+    cs->n_file_gaps = cs->n_gap_slots = cs->n_gaps = 0;
 }
 
 /* ---- opening and closing gaps ---- */

@@ -114,6 +114,7 @@ struct chunk {
     bool merge_wait;    /* a round waits for direct writes to end */
     bool rechecking;    /* Its suspect blocks, or those of its history, are being read again. */
     bool restoring;     /* The copies of its uncovered blocks are being read (chunk_uncovered.c). */
+    bool holes_confirmed; /* Its unknown blocks have proved to be holes, so a file gap does not make it unknown again. */
     uint32_t writing;   /* accepted writes that have not ended */
     uint32_t direct_n;  /* direct writes under way ... */
     uint64_t direct_bits[4]; /* ... on these blocks */
@@ -242,6 +243,9 @@ struct chunk_store {
     struct index_gap *gaps; /* by placement group (chunk_gaps.c) */
     uint32_t n_gap_slots, n_gaps;
     struct provisional *provisional; /* chunks that are unknown only because they lie in a gap (chunk_gaps.c) */
+    uint32_t *file_gaps; /* their number in each placement group (chunk_file_gaps.c) */
+    uint64_t n_file_gaps;
+    uint64_t file_gaps_added, file_gaps_flushing, file_gaps_flushed; /* The last two are the first as of the start of a flush. */
     struct kv_batch *batch;
     struct journal *journal;
     struct env_queue disk;  /* parallel: reads, writes, merges */

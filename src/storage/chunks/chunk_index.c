@@ -261,6 +261,7 @@ int chunk_get(struct chunk_store *cs, const struct chunk_key *key, bool create, 
     work_count(WORK_ITEMS, 1);
     HASH_FIND(hh, cs->chunks, key, sizeof(*key), c);
     if (c) {
+        (void)file_gap_cover(cs, c);
         if (!create && !c->refs && !c->exists_kv && !c->older && chunk_is_empty(c))
             return -TC_E_NOENT;
         touch(cs, c);
@@ -276,6 +277,8 @@ int chunk_get(struct chunk_store *cs, const struct chunk_key *key, bool create, 
         ++*history_loaded(cs, &c->key);
     DL_APPEND(cs->lru, c);
     r = load(cs, c);
+    if ((r == 0 || r == -TC_E_NOENT) && file_gap_cover(cs, c))
+        r = 0;
     if (r < 0 && !(r == -TC_E_NOENT && create)) {
         chunk_free(cs, c);
         return r;
@@ -588,7 +591,7 @@ int chunk_store_manifest(struct chunk_store *cs, uint64_t pg, const struct chunk
         digests_forget(cs, pg);
     else if (recounts && *ret_eof)
         digests_last_page(cs, pg);
-    /* A placeholder already says all that is known, and one sparse file in a gap can have a million of them. */
+    /* A placeholder already says all that is known, and one sparse file in a gap can have thousands of them. */
     for (uint32_t i = 0; i < *n && bad > placeholders && r == 0; i++) {
         if (items[i].damaged)
             r = row_mend(cs, &items[i].key);

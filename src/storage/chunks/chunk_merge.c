@@ -482,6 +482,7 @@ static void flush_done(struct env_job *j)
     if (m->status == 0) {
         ASSERT(m->pos <= cs->applied);
         cs->flushed = m->pos;
+        cs->file_gaps_flushed = cs->file_gaps_flushing;
         cs->replay_bytes = 0;
         journal_trim(cs->journal, m->pos);
     } else {
@@ -522,6 +523,7 @@ static void rows_end(struct merge *m)
     }
     cs->checkpoint_wanted = cs->checkpoint_late;
     cs->packed_deleted = cs->index_wanted = false;
+    cs->file_gaps_flushing = cs->file_gaps_added;
     m->state = MERGE_FLUSH;
     m->job.run = flush_run;
     m->job.done = flush_done;

@@ -142,7 +142,7 @@ void drop_unused_file(struct chunk_store *cs, struct chunk *c)
 uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it, struct buf *buf,
                    const uint8_t *data)
 {
-    bool was_empty = chunk_is_empty(c);
+    bool was_empty = !file_gap_cover(cs, c) && chunk_is_empty(c); /* The gap may be newer than the write. */
     uint32_t fresh = 0;
 
     ASSERT(!c->key.gen && it->vepoch && it->first + it->count <= BLOCKS_PER_CHUNK);
@@ -274,6 +274,7 @@ void chunk_drop_one(struct chunk_store *cs, struct chunk *c, struct slice purge)
             block_clear(cs, c, b);
     }
     c->pair = (struct chunk_pair){0};
+    c->holes_confirmed = false;
     if (c->older)
         history_drop(cs, c, purge);
     chunk_changed(cs, c, was_empty);

@@ -414,6 +414,8 @@ void cs_meta_put(struct chunk_store *cs, bool with_pos, uint64_t pos)
     } else {
         put64(v, cs->n_gaps || cs->position_lost ? META_VERSION_GAPS : version);
     }
+    if (cs->n_file_gaps)
+        put64(v, META_VERSION_FILE_GAPS);
     put64(v + 8, cs->n_chunks_kv);
     put64(v + 16, cs->n_blocks_kv);
     put64(v + 24, cs->file_last);
@@ -455,7 +457,7 @@ static int meta_read(struct chunk_store *cs, struct slice key, uint64_t *a, uint
     if (r < 0)
         return r;
     r = v.len == 32 ? 1 : -TC_E_DAMAGED;
-    if (r == 1 && get64(v.data) > META_VERSION_STUBS_AND_GAPS)
+    if (r == 1 && get64(v.data) > META_VERSION_FILE_GAPS)
         r = -TC_E_VERSION;
     if (r == 1) {
         *a = get64(v.data + 8);

@@ -85,7 +85,7 @@ static struct chunk_span span_of(const struct kv_gap *gap, char table, uint64_t 
 static int record_gaps(struct chunk_store *cs, const struct kv_salvage *s, bool had_gaps)
 {
     const struct kv_gap all = {kv_bound_of(slice_of("", 0)), kv_bound_of(s->end)};
-    bool lost_all = had_gaps && s->n_gaps && slice_cmp(kv_bound_key(&s->gaps[0].from), slice_of("b", 1)) < 0;
+    bool lost_all = had_gaps && s->n_gaps && slice_cmp(kv_bound_key(&s->gaps[0].from), slice_of("c", 1)) < 0;
     uint32_t groups = cs->opt.pg_count ? cs->opt.pg_count : UINT16_MAX + 1u;
     int r = gaps_load(cs);
 
@@ -299,7 +299,7 @@ static int old_row_read(struct kv_source *source, const char *key, struct old_ro
     for (size_t i = 0; i < ARRAY_SIZE(out->words) && r == 0 && !out->lost; i++)
         out->words[i] = get64(v.data + 8 * i);
     kv_value_free(&v);
-    if (out->words[0] > META_VERSION_STUBS_AND_GAPS)
+    if (out->words[0] > META_VERSION_FILE_GAPS)
         return -TC_E_VERSION;
     return r == -TC_E_NOENT || out->lost ? 0 : r;
 }
@@ -328,7 +328,7 @@ static int recount_fragments(struct chunk_store *cs, const struct kv_salvage *s)
 
 static bool version_has_gaps(uint64_t version)
 {
-    return version == META_VERSION_GAPS || version == META_VERSION_FRAGMENTS_AND_GAPS || version == META_VERSION_STUBS_AND_GAPS;
+    return version == META_VERSION_GAPS || version == META_VERSION_FRAGMENTS_AND_GAPS || version >= META_VERSION_STUBS_AND_GAPS;
 }
 
 static int finish(struct chunk_store *cs, struct kv_salvage *s)

@@ -11,6 +11,7 @@
 #define META_VERSION_FRAGMENTS_AND_GAPS 5u
 #define META_VERSION_STUBS 6u
 #define META_VERSION_STUBS_AND_GAPS 7u
+#define META_VERSION_FILE_GAPS 8u /* It implies all the others. */
 
 /* chunk_salvage.c */
 /* Makes the next opening salvage the index. */
@@ -33,6 +34,13 @@ void gaps_mark_provisional(struct chunk_store *cs, const struct chunk_key *key);
 void gaps_confirm_loss(struct chunk_store *cs, const struct chunk_key *key);
 /* The chunk's row is being put in the batch. This adds whether the chunk is provisional. */
 void gaps_row_put(struct chunk_store *cs, const struct chunk_key *key);
+
+/* chunk_file_gaps.c */
+TC_MUST_CHECK int file_gaps_load(struct chunk_store *cs);
+/* Whether the chunk lies in a file gap. It is taken to do so after an error of the index. */
+bool file_gap_hides(struct chunk_store *cs, const struct chunk_key *key);
+/* Makes the chunk unknown if it is empty and lies in a file gap, and returns whether it did. */
+bool file_gap_cover(struct chunk_store *cs, struct chunk *c);
 
 /* chunk_rows.c */
 struct row_summary {

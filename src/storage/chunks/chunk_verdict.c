@@ -50,6 +50,7 @@ int verdict_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item
         if (it->pair.mtime == VERDICT_HOLE_IN_DOUBT)
             history_doubt_block(cs, c, b);
         block_clear(cs, c, b);
+        c->holes_confirmed = true;
         cs->repaired++;
     }
     chunk_changed(cs, c, was_empty);

@@ -23,6 +23,7 @@
  */
 #include "common/base/test_rules.h"
 #include "storage/chunks/chunk_digests.h"
+#include "storage/chunks/chunk_file_gaps.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/repair/copy_batch.h"
 #include "storage/repair/ino_check.h"
@@ -67,6 +68,7 @@ struct source {
     struct pg_work *w;
     struct rpc_call call;
     uint64_t store;
+    uint64_t gaps_from; /* the inode from which the page's file gaps are still to be fetched */
     bool done;
     int status;
 };
@@ -83,6 +85,7 @@ struct pg_work {
     struct chunk_key after, last; /* the current range of keys: after @after, up to and including @last */
     bool resume, more;            /* whether there is an @after, and a @last */
     bool local_done;
+    bool inherited; /* A file gap was added during the listing of the current range. */
     bool verifying; /* the local chunks of the current range */
     struct due *chunks; /* a hash table, in order of arrival */
     struct due *next_due, *check_from;
@@ -209,6 +212,26 @@ static void sources_hurry(struct pg_work *w)
         rpc_hurry(&w->sources[i].call, COMPARE_HURRY_NS);
 }
 
+static void source_ask(struct source *src, bool enough);
+
+/* A replica that has to copy takes over its sources' file gaps, as it would record each of their lost chunks (PROTOCOL 4.15). */
+static int inherit_gaps(struct source *src, const struct manifest_res *res)
+{
+    struct pg_work *w = src->w;
+
+    if (res->gaps_next && res->gaps_next <= src->gaps_from)
+        return -TC_E_BAD_MESSAGE;
+    for (const struct file_gap *gap = res->gaps.items; gap < res->gaps.items + res->gaps.n; gap++) {
+        const int r = gap->first <= gap->last ? chunk_store_file_gap_add(w->r->s->cs, w->pg, *gap) : -TC_E_BAD_MESSAGE;
+
+        if (r < 0)
+            return r;
+        w->inherited = w->inherited || r > 0;
+    }
+    src->gaps_from = res->gaps_next;
+    return 0;
+}
+
 static void source_on_page(struct rpc_call *c, const struct rpc_reply *reply)
 {
     struct source *src = container_of(c, struct source, call);
@@ -223,6 +246,14 @@ static void source_on_page(struct rpc_call *c, const struct rpc_reply *reply)
         status = wire_decode(reply->body, &manifest_res_schema, &a, &res);
     if (status == 0 && (res.pg_epoch != w->epoch || (!res.eof && !res.items.n)))
         status = -TC_E_STALE_EPOCH;
+    if (status == 0 && w->kind == WORK_BACKFILL)
+        status = inherit_gaps(src, &res);
+    if (status == 0 && w->kind == WORK_BACKFILL && res.gaps_next) {
+        wire_arena_fini(&a);
+        source_ask(src, false);
+        work_step(w);
+        return;
+    }
     for (uint32_t i = 0; status == 0 && i < res.items.n; i++) {
         const struct manifest_item *it = &res.items.items[i];
         struct chunk_key key = {w->pg, it->ino, it->index, it->gen};
@@ -244,7 +275,7 @@ static void source_ask(struct source *src, bool enough)
     struct pg_work *w = src->w;
     struct manifest_req req = {.barrier = w->map_epoch, .pg = w->pg, .pg_epoch = w->epoch, .max = w->r->page,
                                .after_ino = w->after.ino, .after_index = w->after.index,
-                               .after_gen = w->after.gen, .resume = w->resume, .store = src->store};
+                               .after_gen = w->after.gen, .resume = w->resume, .store = src->store, .gaps_from = src->gaps_from};
     struct rpc_link *l = server_peer(w->r->s, src->store);
 
     if (!l || (enough && rpc_silent(l))) {
@@ -692,6 +723,12 @@ static void work_step(struct pg_work *w)
     case LISTING:
         if (w->left)
             return;
+        if (w->inherited && w->status == 0 && w->r->s->map->pgs[w->pg].epoch == w->epoch) {
+            (void)chunk_store_file_gaps_durable(w->r->s->cs);
+            chunks_free(w);
+            range_start(w); /* A write may have given a chunk in the gap a row since this node listed its own. */
+            return;
+        }
         r = listing_end(w);
         if (r < 0)
             work_end(w, r);
@@ -712,6 +749,9 @@ static void work_step(struct pg_work *w)
         if (w->status == 0 && !w->undecided && w->verifying && map_is_c1(&w->r->s->map->pgs[w->pg], w->r->s->id.store))
             verified_range_add(&w->r->pgs[w->pg].verified, w->epoch, env_now(w->r->s->env), w->resume ? &w->after : NULL,
                                w->more ? &w->last : NULL);
+        if (w->status == 0 && !w->more && w->kind == WORK_BACKFILL && chunk_store_has_file_gaps(w->r->s->cs, w->pg) &&
+            !chunk_store_file_gaps_durable(w->r->s->cs))
+            w->status = -TC_E_AGAIN;
         if (w->status < 0 || !w->more) {
             work_end(w, w->status == 0 && w->undecided ? -TC_E_UNKNOWN_BLOCK : w->status);
             return;
@@ -746,13 +786,13 @@ static void range_start(struct pg_work *w)
 
     ASSERT(p->epoch == w->epoch && !w->chunks && !w->healing);
     w->state = LISTING;
-    w->more = w->local_done = false;
+    w->more = w->local_done = w->inherited = false;
     w->n_sources = 0;
     w->left = 1; /* this node's own page */
     for (unsigned i = 0; i < p->n && w->kind != WORK_DROP; i++) {
         if (p->voters[i] == s->id.store)
             continue;
-        w->sources[w->n_sources] = (struct source){.w = w, .store = p->voters[i]};
+        w->sources[w->n_sources] = (struct source){.w = w, .store = p->voters[i], .gaps_from = w->kind == WORK_BACKFILL ? 1 : UINT64_MAX};
         w->left++;
         source_ask(&w->sources[w->n_sources++], enough);
     }

@@ -9,9 +9,11 @@
 #include "storage/repair/refill_files.h"
 
 #include "common/base/work.h"
+#include "storage/chunks/chunk_file_gaps.h"
 
 #define CALL_NS (2 * NS_PER_S)
 #define NOTE_ROWS 4u /* A placeholder takes one lookup, and three rows that are written only at the end of the step. */
+#define GAP_ROWS 8u  /* A file gap is written at once, together with the totals. */
 
 static void finish(struct refill_files *pass, int status)
 {
@@ -45,6 +47,29 @@ static void ask(struct refill_files *pass, uint64_t first)
     rpc_call(leader_current(pass->s), &pass->call, MSG_FILE_SIZES, &file_sizes_req_schema, &pass->req, NULL, CALL_NS);
 }
 
+static int note_chunk(struct refill_files *pass, uint64_t ino, uint32_t index, struct work_budget *budget)
+{
+    const struct chunk_key key = {map_pg_of(pass->s->map, ino, index), ino, index, 0};
+
+    if (!chunk_span_common(pass->spans[key.pg], (struct chunk_span){true, key, key}).any)
+        return 0;
+    work_spend(budget, WORK_ROWS, NOTE_ROWS);
+    return chunk_store_gap_note(pass->s->cs, &key);
+}
+
+/* The group gets a file gap for the chunks that follow those with placeholders, up to @last. */
+static int note_rest(struct refill_files *pass, uint64_t ino, uint32_t last, uint64_t pg, struct work_budget *budget)
+{
+    const struct chunk_span all = {true, {pg, ino, FILE_GAP_FIRST, 0}, {pg, ino, last, 0}}, rest = chunk_span_common(pass->spans[pg], all);
+    int r;
+
+    if (!rest.any)
+        return 0;
+    work_spend(budget, WORK_ROWS, GAP_ROWS);
+    r = chunk_store_file_gap_add(pass->s->cs, pg, (struct file_gap){ino, rest.first.index, rest.last.index});
+    return MIN(r, 0);
+}
+
 static void step(struct env_timer *t)
 {
     struct refill_files *pass = container_of(t, struct refill_files, timer);
@@ -54,15 +79,15 @@ static void step(struct env_timer *t)
 
     while (work_left(&budget) && pass->file < pass->page.files.n && r == 0) {
         const struct file_size *file = &pass->page.files.items[pass->file];
-        struct chunk_key key = {map_pg_of(s->map, file->ino, (uint32_t)pass->index), file->ino, (uint32_t)pass->index, 0};
+        const uint32_t last = (uint32_t)MIN((file->size - 1) / CHUNK_SIZE, (uint64_t)UINT32_MAX);
 
         work_count(WORK_ITEMS, 1);
         work_spend(&budget, WORK_ITEMS, 1);
-        if (chunk_span_common(pass->spans[key.pg], (struct chunk_span){true, key, key}).any) {
-            r = chunk_store_gap_note(s->cs, &key);
-            work_spend(&budget, WORK_ROWS, NOTE_ROWS);
-        }
-        if (++pass->index > UINT32_MAX || pass->index * CHUNK_SIZE >= file->size) {
+        if (pass->index < FILE_GAP_FIRST)
+            r = note_chunk(pass, file->ino, pass->index, &budget);
+        else
+            r = note_rest(pass, file->ino, last, pass->index - FILE_GAP_FIRST, &budget);
+        if (++pass->index == (last < FILE_GAP_FIRST ? last + 1 : FILE_GAP_FIRST + s->map->pg_count)) {
             pass->file++;
             pass->index = 0;
             r = r < 0 ? r : chunk_store_gap_commit(s->cs); /* The next file may have the same inode. */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Finds out from the metadata which chunks a gap may hide, when neither their traces nor the other replicas can tell (PROTOCOL 4.15). Every
- * chunk that lies within the size of a file, and that has no row, gets a placeholder. One pass over the inodes serves all placement groups.
+ * chunk that lies within the size of a file, and that has no row, gets a placeholder or becomes part of a file gap. One pass over the
+ * inodes serves all placement groups.
  */
 #pragma once
 
@@ -20,7 +21,7 @@ struct refill_files {
     struct wire_arena arena;
     struct file_sizes_res page;
     uint32_t file;  /* the position in the page */
-    uint64_t index; /* the next chunk of that file */
+    uint32_t index; /* the next chunk of that file, or FILE_GAP_FIRST plus the next placement group */
 };
 
 /* Calls @pass->done once, never from inside the call. */

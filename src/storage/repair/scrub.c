@@ -519,6 +519,7 @@ static void tick(struct env_timer *t)
         return;
     next = MIN(next, patients_run(c));
     losses_tick(c);
+    file_gaps_tick(c);
     if (may_scrub(s)) {
         if (!c->begun) {
             c->begun = c->ended = leader_time(s); /* a new store: nothing is old yet */

@@ -48,6 +48,7 @@ struct scrub {
     struct kv_node *waiting;  /* the patients without a running attempt, in the order in which they are due */
     uint64_t turns;           /* how often one has been put there */
     uint32_t n_healing, n_failed;
+    bool reviewing_gaps; /* A round of file_gaps.c is running, or the pause after it. */
     uint32_t n_lost;     /* of the failed patients */
     uint32_t *undecided; /* for each placement group, its patients that do not count in n_lost; NULL before the first */
     struct loss_review losses;
@@ -82,3 +83,8 @@ void losses_note_change(struct scrub *c, const struct chunk_key *key, bool lost)
 
 /* scrub.c */
 void scrub_save_soon(struct scrub *c); /* without the usual pause between saves */
+
+/* file_gaps.c */
+void file_gaps_tick(struct scrub *c);
+/* The operator has accepted the survivor of this chunk. If the chunk lies in a file gap, that holds for the whole gap. */
+void file_gap_accept(struct fiber *f, struct storage_server *s, const struct chunk_key *key);

@@ -12,7 +12,7 @@
  * or when the file is overwritten, truncated or deleted (PROTOCOL 4.13).
  * If too few replicas vote for an intact version, the operator can accept it, which holds for one attempt.
  *
- * The table of patients is limited, and one sparse file in a gap can have a million lost chunks (PROTOCOL 4.15). When the table is full,
+ * The table of patients is limited, and one sparse file in a gap can have thousands of lost chunks (PROTOCOL 4.15). When the table is full,
  * the file with the most patients therefore gives way to the others.
  */
 #include <endian.h>
@@ -329,6 +329,8 @@ static void settle(struct fiber *f, struct patient *p, uint32_t bare)
         (void)heal(f, p, true, clean, accepted);
     else
         p->tried = false; /* a writer may hold it for ever, and the first step may succeed by now */
+    if (accepted && p->heal.accepted)
+        file_gap_accept(f, p->c->s, &p->key);
 }
 
 static int attempt(struct fiber *f, void *patient)

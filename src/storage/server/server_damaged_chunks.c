@@ -5,6 +5,7 @@
  */
 #include "common/base/work.h"
 #include "storage/chunks/chunk_digests.h"
+#include "storage/chunks/chunk_file_gaps.h"
 #include "storage/server/server_int.h"
 
 #define ROWS_MAX 512u
@@ -21,6 +22,17 @@ static bool find_group(struct storage_server *s, struct damaged_chunks_req *at)
     return false;
 }
 
+/* Adds a corrupt chunk, and its file's gap if it is the first of that file in the page. */
+static int add_chunk(struct storage_server *s, uint64_t pg, struct chunk_id id, struct damaged_chunks_res *res)
+{
+    const bool first = !res->chunks.n || res->chunks.items[res->chunks.n - 1].ino != id.ino;
+    const int r = first ? chunk_store_file_gap(s->cs, pg, id.ino, &res->gaps.items[res->gaps.n]) : 0;
+
+    res->chunks.items[res->chunks.n++] = id;
+    res->gaps.n += r > 0;
+    return MIN(r, 0);
+}
+
 static int list_page(struct storage_server *s, struct damaged_chunks_res *res)
 {
     struct chunk_digest *rows = tc_calloc(ROWS_MAX, sizeof(*rows));
@@ -33,7 +45,7 @@ static int list_page(struct storage_server *s, struct damaged_chunks_res *res)
     for (uint32_t i = 0; r == 0 && i < n; i++) {
         at->after = (struct chunk_id){rows[i].key.ino, rows[i].key.index};
         if (rows[i].damaged)
-            res->chunks.items[res->chunks.n++] = at->after;
+            r = add_chunk(s, at->pg, at->after, res);
     }
     at->has_after = !eof;
     at->pg += eof;
@@ -45,7 +57,8 @@ void handle_damaged_chunks(struct request *q)
 {
     struct storage_server *s = q->s;
     struct chunk_id chunks[ROWS_MAX];
-    struct damaged_chunks_res res = {.chunks.items = chunks, .next = q->damaged_chunks};
+    struct file_gap gaps[ROWS_MAX];
+    struct damaged_chunks_res res = {.chunks.items = chunks, .gaps.items = gaps, .next = q->damaged_chunks};
     int r = !s->map || !s->map->pgs ? -TC_E_NO_MAP : res.next.pg >= s->map->pg_count ? -TC_E_INVAL : 0;
 
     if (r == 0 && (res.next.has_after || find_group(s, &res.next)))

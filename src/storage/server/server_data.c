@@ -15,11 +15,13 @@
 #include "common/base/work.h"
 #include "common/status/loop_status.h"
 #include "storage/server/server_space.h"
+#include "storage/chunks/chunk_file_gaps.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/pressure.h"
 #include "storage/stripes/reader.h"
 
+#define MANIFEST_FILE_GAPS_MAX 128u /* The receiver writes them all in one step. */
 #define MANIFEST_MAX 4096
 
 /* ---- admission ------------------------------------------------------------------------------------------- */
@@ -410,6 +412,27 @@ static void handle_read(struct request *q)
 
 /* ---- MANIFEST, SIZE_QUERY ----------------------------------------------------------------------------------- */
 
+/* Adds the file gaps of the inodes that the page covers. A node that does not ask for them must not take the listing for complete. */
+static int list_file_gaps(struct request *q, struct manifest_res *res)
+{
+    const struct manifest_req *req = &q->u.manifest;
+    const uint64_t last = res->eof ? UINT64_MAX : res->items.items[res->items.n - 1].ino;
+    uint64_t from = MAX(req->gaps_from, req->resume ? req->after_ino : 0);
+    int n;
+
+    res->gaps.items = need(q, MANIFEST_FILE_GAPS_MAX, sizeof(*res->gaps.items));
+    if (!res->gaps.items)
+        return -TC_E_LIMIT;
+    from += !from;
+    n = chunk_store_file_gaps_list(q->s->cs, req->pg, &from, last, res->gaps.items, MANIFEST_FILE_GAPS_MAX);
+    if (n < 0)
+        return n;
+    res->gaps.n = (uint32_t)n;
+    res->gaps_next = from;
+    res->partial = res->partial || (!req->gaps_from && (n || from));
+    return res->partial && !req->partial && TC_RULE(INDEX_GAP) ? -TC_E_UNKNOWN_BLOCK : 0;
+}
+
 static void handle_manifest(struct request *q)
 {
     struct storage_server *s = q->s;
@@ -448,7 +471,8 @@ static void handle_manifest(struct request *q)
     res.items.items = items;
     res.items.n = n;
     res.pg_epoch = s->map->pgs[req->pg].epoch;
-    request_reply(q, 0, &manifest_res_schema, &res, NULL);
+    r = chunk_store_has_file_gaps(s->cs, req->pg) ? list_file_gaps(q, &res) : 0;
+    request_reply(q, r, r == 0 ? &manifest_res_schema : NULL, &res, NULL);
 }
 
 /* ---- MAP_GET, STORE_STATUS -------------------------------------------------------------------------------------- */

@@ -6,6 +6,7 @@
  * each step.
  */
 #include "common/wire/map_work.h"
+#include "storage/chunks/chunk_file_gaps.h"
 #include "storage/chunks/chunk_find.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/server/server_int.h"
@@ -119,6 +120,8 @@ void handle_size_query(struct request *q)
 
     if (request_admit(q, 0, 0, req->barrier))
         return;
+    if (chunk_store_file_has_gap(q->s->cs, req->ino)) /* as for a placeholder in size_of_chunk() */
+        q->status = -TC_E_UNKNOWN_BLOCK;
     if (!gap_hides(q->s, req->ino, 0, req->chunks)) {
         search_begin(q, req->ino, 0, req->chunks);
     } else if (req->chunks > q->s->map->pg_count) {
@@ -148,7 +151,7 @@ static void seek_step(struct env_timer *t)
     if (res->map_epoch != s->map->epoch) { /* anew: what it says is of one map */
         res->map_epoch = s->map->epoch;
         search_begin(q, req->ino, req->from, req->to);
-        r = gap_hides(s, req->ino, req->from, req->to) ? -TC_E_UNKNOWN_BLOCK : 0;
+        r = gap_hides(s, req->ino, req->from, req->to) || chunk_store_file_has_gap(s->cs, req->ino) ? -TC_E_UNKNOWN_BLOCK : 0;
     }
     if (r == 0)
         r = search_next(q, &budget, &key);
