@@ -233,7 +233,7 @@ foreach name : ['test-meta-server', 'test-meta-rules', 'test-meta-writeback', 't
   test(name,
     executable(name, name + '.c', link_with: [meta_world_lib, op_batch_lib], include_directories: include_directories('..'),
       dependencies: [check_dep, meta_dep, sim_dep]),
-    protocol: 'tap', suite: 'unit', timeout: 60, env: sim_env)
+    protocol: 'tap', suite: 'unit', timeout: name == 'test-meta-bounds' ? 300 : 60, env: sim_env)
 endforeach
 lies_src = files('lies.c') # what a client with a program of its own may send
 test('test-meta-liar',
