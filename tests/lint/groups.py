@@ -38,7 +38,8 @@ ALLOWED: dict[str, list[str]] = {
         'meta/nodes/server_capacity.c space_of_all_kinds', 'meta/nodes/server_shortage.c writes_fail',
         'storage/server/server_space.c node_space_grown'],
     'holders_status() does the same for holder groups.': [
-        'meta/nodes/server_replica_sets.c replica_sets_json', 'meta/status/server_status_leader.c add_pgs'],
+        'meta/nodes/server_replica_sets.c replica_sets_json', 'meta/status/server_status_leader.c add_pgs',
+        'meta/server/server_status.c status_request'],
     'holder_losses() judges the holder groups, by their own rules.': [
         'cli/cluster/cmd_recover.c assess', 'cli/setup/rebuild_survey.c rebuild_groups_in_doubt',
         'meta/fsm/restore_plan.c silent_node all_hold_everything'],
