@@ -41,11 +41,16 @@ static void wait_idle(void)
     ck_assert(sim_run(s.sim, sim_now(s.sim) + 60 * NS_PER_S, is_idle, NULL));
 }
 
+static bool is_merged(void *arg TC_UNUSED)
+{
+    return !s.cs->merge && !s.cs->n_dirty;
+}
+
 static void checkpoint(void)
 {
     chunk_store_checkpoint(s.cs);
     sim_run_until(s.sim, sim_now(s.sim) + NS_PER_S);
-    ck_assert(!s.cs->merge && !s.cs->n_dirty);
+    ck_assert(is_merged(NULL) || sim_run(s.sim, sim_now(s.sim) + 60 * NS_PER_S, is_merged, NULL));
 }
 
 /* The cache is empty afterwards. */
@@ -538,7 +543,7 @@ static uint64_t read_as_of(uint32_t count, uint32_t below)
     return work_done() - before;
 }
 
-/* The first block changes between any two of the most snapshots that there can be, and the second never. Each visit is one step. */
+/* The first block changes between any two of the most snapshots that there can be, and the second never. */
 START_TEST(longest_history)
 {
     enum { GENERATIONS = 4095 };
@@ -569,6 +574,57 @@ START_TEST(longest_history)
 }
 END_TEST
 
+static bool is_halfway(void *item)
+{
+    const struct chunk_read *rd = item;
+
+    return rd->blocks[BLOCKS_PER_CHUNK - 1].vepoch || !in_flight;
+}
+
+/*
+ * The last block changes in every generation, which makes each as expensive as it can be. Meanwhile (1) the live version of the first block
+ * moves to the history, or (2) a late write supersedes the oldest version of the second, and a trim deletes that before the read gets there.
+ */
+START_TEST(one_history_is_read_in_steps)
+{
+    enum { GENERATIONS = 1100, LATE = GENERATIONS - 2 };
+    struct chunk_read item = {.key = chunk_key_of(INO, 0, 1), .count = BLOCKS_PER_CHUNK, .data = true, .below = GENERATIONS};
+    struct chunk_read_op op = {.items = &item, .n = 1, .done = read_done};
+    struct rec_item zero = {.key = item.key, .first = _i == 2, .count = 1, .vseq = 1, .zero = true};
+    struct chunk *c;
+
+    begin(1);
+    for (written_block = 0; written_block < 2; written_block++)
+        write_chunks(0, 1, 0, 0);
+    written_block = 1;
+    write_chunks(0, 1, 0, GENERATIONS);
+    written_block = BLOCKS_PER_CHUNK - 1;
+    for (uint32_t gen = 0; gen <= GENERATIONS; gen++) {
+        write_chunks(0, 1, 0, gen);
+        if (gen % 100 == 0)
+            restart();
+    }
+    (void)work_peak_take();
+    in_flight++;
+    chunk_store_read(s.cs, &op);
+    ck_assert(sim_run(s.sim, sim_now(s.sim) + NS_PER_S, is_halfway, &item));
+    zero.vepoch = (uint64_t)(_i == 2 ? LATE : GENERATIONS) << EPOCH_GEN_SHIFT | 1;
+    ck_assert_int_eq(chunk_get(s.cs, &item.key, false, &c), 0);
+    if (_i > 0)
+        (void)rec_apply(s.cs, c, &zero, NULL, NULL);
+    ck_assert(_i < 2 || history_remove(s.cs, c, 1, 1, 1));
+    chunk_put(s.cs, c);
+    wait_idle();
+    expect_small_steps();
+    ck_assert_int_eq(item.status, 0);
+    ck_assert_uint_eq(item.blocks[1].kind, _i == 2 ? RUN_ZERO : RUN_DATA);
+    ck_assert_uint_eq(get32(op.payload->data), 1);
+    ck_assert_uint_eq(get32(op.payload->data + op.payload->len - BLOCK_SIZE), GENERATIONS);
+    chunk_read_op_fini(&op);
+    lone_store_fini(&s);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("chunk-growth");
@@ -589,6 +645,7 @@ int main(void)
     tcase_add_test(tc, listing_ends_with_its_budget);
     tcase_add_test(tc, snapshot_read_takes_steps);
     tcase_add_test(tc, longest_history);
+    tcase_add_loop_test(tc, one_history_is_read_in_steps, 0, 3);
     suite_add_tcase(suite, tc);
     sr = srunner_create(suite);
     srunner_run_all(sr, CK_ENV);

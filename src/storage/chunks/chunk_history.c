@@ -115,6 +115,11 @@ void history_set_lent(struct chunk *c, uint32_t b, bool on)
     *word = on ? *word | bit : *word & ~bit;
 }
 
+uint32_t *history_deletions(struct chunk_store *cs, const struct chunk_key *key)
+{
+    return &cs->history_deletions[(key->ino * 31 + key->index) % ARRAY_SIZE(cs->history_deletions)];
+}
+
 /* ---- retaining blocks ---- */
 
 /* Whether the block needs no data from elsewhere: it has a copy of its own, is a stub, or is of a kind without data. */
@@ -130,6 +135,7 @@ static void clear(struct chunk_store *cs, struct chunk *c, struct chunk *p, uint
         holes_note(cs, c);
     }
     block_clear(cs, p, b);
+    ++*history_deletions(cs, &c->key);
 }
 
 /* Stores version @v of block @b in the history chunk of its generation, unless that has a newer one. Its data may be in @buf. */
@@ -319,25 +325,34 @@ uint32_t history_below(const struct chunk *c, uint32_t below)
     return n ? c->older->keys[n - 1] : 0;
 }
 
-/* Fills @rd with the newest version of each block from a generation below rd->below. */
-void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const struct chunk *c)
+/*
+ * Fills @rd with the newest version of each block from a generation below rd->below. Versions move only between the live chunk and their
+ * own history chunk, and every step looks at the live chunk, so a search in several steps misses none that exists throughout.
+ */
+void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const struct chunk *c, const struct work_budget *budget)
 {
     const struct chunk_history *o = c->older;
+    const uint32_t highest = rd->resume_below ? rd->resume_below - 1 : rd->below;
 
     look_at(rd, c);
     rd->older = history_below(c, rd->below);
+    rd->resume_below = 0;
     for (uint32_t k = o ? o->n : 0; k-- > 0 && (!o->doubt || o->bounds);) {
         struct chunk *p;
 
-        if (o->keys[k] > rd->below)
+        if (o->keys[k] > highest)
             continue;
         if (all_newer(rd, o->keys[k]) || (rd->shallow && !o->doubt && o->keys[k] < rd->below))
             break;
         p = older_get(cs, c, o->keys[k], false);
-        if (!p)
-            continue;
-        look_at(rd, p);
-        chunk_put(cs, p);
+        if (p) {
+            look_at(rd, p);
+            chunk_put(cs, p);
+        }
+        if (k && budget && !work_left(budget)) {
+            rd->resume_below = o->keys[k];
+            return;
+        }
     }
     if (!o || !o->doubt) /* Loading a history chunk may just have found its row corrupt. */
         return;
@@ -530,6 +545,7 @@ void history_drop(struct chunk_store *cs, struct chunk *c, struct slice purge)
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++)
         history_set_lent(c, b, lent[b]);
     doubt_end(o);
+    ++*history_deletions(cs, &c->key);
 }
 
 /* ---- history that is in doubt ---- */
@@ -586,6 +602,7 @@ void chunk_store_compared(struct chunk_store *cs, const struct chunk_key *key)
         return;
     if (c->older && c->older->doubt) {
         doubt_end(c->older);
+        ++*history_deletions(cs, key);
         chunk_mark_dirty(cs, c);
         chunk_store_checkpoint(cs); /* It is not journaled, because a replay could end the doubt about a later loss. */
     }

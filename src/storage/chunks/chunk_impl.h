@@ -294,6 +294,7 @@ struct chunk_store {
     struct dir_sync dirs[FILE_DIRS];
 
     uint32_t history_loaded[4096]; /* counts of the history chunks in memory, by a hash of their live chunk */
+    uint32_t history_deletions[1024]; /* see history_deletions() */
     struct merge *merge; /* the round, NULL: none */
     struct env_timer merge_timer;
     uint64_t last_write, last_merge; /* times */
@@ -484,8 +485,10 @@ void history_lost(struct chunk_store *cs, struct chunk *c, uint32_t key, uint32_
 bool history_is_lent(const struct chunk *c, uint32_t b);
 bool history_has_lent(const struct chunk *c);
 void history_set_lent(struct chunk *c, uint32_t b, bool on);
-/* Fills @rd as of rd->below. */
-void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const struct chunk *c);
+/* Fills @rd as of rd->below. If @budget, which may be NULL, does not suffice, it sets rd->resume_below for the next call. */
+void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const struct chunk *c, const struct work_budget *budget);
+/* A counter that changes when the chunk's history loses a version or its doubt. Other chunks share it. */
+uint32_t *history_deletions(struct chunk_store *cs, const struct chunk_key *key);
 uint32_t history_below(const struct chunk *c, uint32_t below); /* the highest key below, or 0 */
 /* A trim that says what snapshots see, or of a chunk that has something older. */
 void history_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op);

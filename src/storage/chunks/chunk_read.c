@@ -13,6 +13,7 @@
 #include "common/base/log.h"
 #include "common/base/block_checksum.h"
 
+#define SEARCH_RESTARTS_MAX 4
 #define READ_TRIES_MAX 8
 
 struct extent { /* consecutive blocks of one file */
@@ -243,16 +244,30 @@ static void file_done(struct env_job *j)
 
 /* ---- one pass over an operation ---------------------------------------------------------------------------- */
 
-static void look_up(struct chunk_store *cs, struct chunk_read *rd)
+/*
+ * A search of the history begins again if a version has been deleted meanwhile, because the one that superseded it may have arrived in a
+ * generation that the search had passed. After several such restarts it ignores its @budget, so that it ends.
+ */
+static void look_up(struct chunk_store *cs, struct chunk_read *rd, const struct work_budget *budget)
 {
     struct chunk *c;
     int r;
 
-    memset(rd->blocks, 0, rd->count * sizeof(*rd->blocks));
+    if (rd->resume_below && rd->deletions != *history_deletions(cs, &rd->key)) {
+        rd->resume_below = 0;
+        rd->restarts++;
+    }
+    if (!rd->resume_below)
+        memset(rd->blocks, 0, rd->count * sizeof(*rd->blocks));
+    rd->deletions = *history_deletions(cs, &rd->key);
     rd->pair = (struct chunk_pair){0};
     rd->n_data = rd->older = 0;
     rd->status = 0;
     r = chunk_get(cs, &rd->key, false, &c);
+    if (r < 0 && rd->resume_below) {
+        memset(rd->blocks, 0, rd->count * sizeof(*rd->blocks));
+        rd->resume_below = 0;
+    }
     if (r == -TC_E_NOENT)
         return; /* an intact index says: never written */
     if (r < 0) {
@@ -260,7 +275,7 @@ static void look_up(struct chunk_store *cs, struct chunk_read *rd)
         return;
     }
     if (rd->below) {
-        history_read_as_of(cs, rd, c);
+        history_read_as_of(cs, rd, c, rd->restarts < SEARCH_RESTARTS_MAX ? budget : NULL);
         for (uint32_t i = 0; i < rd->count; i++)
             rd->n_data += block_has_payload(&rd->blocks[i]);
         chunk_put(cs, c);
@@ -486,43 +501,52 @@ static bool recheck(struct chunk_read_op *op)
     return op->left > 0;
 }
 
-/* Whether the data that an earlier step has found for the item is still where it was. */
-static bool is_in_place(struct chunk_store *cs, const struct chunk_read *rd)
+static bool has_version(struct chunk_store *cs, const struct chunk_read *rd, uint32_t i)
 {
-    bool same = true;
+    struct chunk_key key = rd->key;
+    struct block blk;
+    struct chunk *c;
 
-    for (uint32_t i = 0; i < rd->count && same; i++) {
-        struct chunk_key key = rd->key;
-        struct block blk;
-        struct chunk *c;
+    key.gen = rd->from ? rd->from[i] : key.gen;
+    if (chunk_get(cs, &key, false, &c) < 0)
+        return false;
+    blk = chunk_block_get(c, rd->first + i);
+    chunk_put(cs, c);
+    return block_is_stored(blk) && blk.vepoch == rd->blocks[i].vepoch && blk.vseq == rd->blocks[i].vseq;
+}
 
-        if (!block_has_payload(&rd->blocks[i]))
+/* Whether the data that an earlier step has found is still there. A snapshot's read follows the versions that have moved to the history. */
+static bool follow_data(struct chunk_store *cs, struct chunk_read *rd)
+{
+    for (uint32_t i = 0; i < rd->count; i++) {
+        if (!block_has_payload(&rd->blocks[i]) || has_version(cs, rd, i))
             continue;
-        key.gen = rd->from ? rd->from[i] : key.gen;
-        if (chunk_get(cs, &key, false, &c) < 0)
+        if (!rd->below || rd->from[i])
             return false;
-        blk = chunk_block_get(c, rd->first + i);
-        same = block_is_stored(blk) && blk.vepoch == rd->blocks[i].vepoch && blk.vseq == rd->blocks[i].vseq;
-        chunk_put(cs, c);
+        rd->from[i] = epoch_gen(rd->blocks[i].vepoch) + 1;
+        if (!has_version(cs, rd, i))
+            return false;
     }
-    return same;
+    return true;
 }
 
 /* Looking up a snapshot's blocks may load a chunk's whole history, so it can take several steps. Returns whether it is done. */
 static bool look_up_all(struct chunk_read_op *op)
 {
     const struct work_budget budget = work_budget();
-    uint32_t earlier = op->looked_up;
+    const uint32_t earlier = op->looked_up + (op->looked_up < op->n && op->items[op->looked_up].resume_below);
 
     for (; op->looked_up < op->n; op->looked_up++) {
         if (op->from && !work_left(&budget))
             return false;
         if (op->items[op->looked_up].status != -TC_E_INVAL)
-            look_up(op->cs, &op->items[op->looked_up]);
+            look_up(op->cs, &op->items[op->looked_up], &budget);
+        if (op->items[op->looked_up].resume_below)
+            return false;
     }
     for (struct chunk_read *rd = op->items; rd < op->items + earlier; rd++) {
-        if (rd->data && rd->status == 0 && !is_in_place(op->cs, rd))
-            look_up(op->cs, rd);
+        if (rd->data && rd->status == 0 && !follow_data(op->cs, rd))
+            look_up(op->cs, rd, NULL);
     }
     op->looked_up = 0;
     return true;
@@ -592,7 +616,7 @@ void chunk_store_read(struct chunk_store *cs, struct chunk_read_op *op)
             rd->status = -TC_E_INVAL;
             rd->count = 0;
         }
-        rd->n_data = 0;
+        rd->n_data = rd->resume_below = rd->restarts = 0;
         rd->pair = (struct chunk_pair){0};
         older = older || rd->below || rd->key.gen;
         blocks += rd->count;

@@ -139,6 +139,8 @@ struct chunk_read {
     struct chunk_pair pair;
     /* the store's own */
     uint32_t payload_off, n_data;
+    uint32_t resume_below; /* The search of the history continues below this key generation; 0: none is under way. */
+    uint32_t deletions, restarts; /* history_deletions() when it began, and how often that has made it begin again */
     uint32_t *from; /* key generation that each block is of; NULL: the chunk's own */
 };
 
