@@ -14,3 +14,4 @@ executable('bench-fsm', 'bench-fsm.c', link_with: [fsm_world_lib], include_direc
 executable('delay', 'delay.c')
 executable('slow-disk', 'slow-disk.c', dependencies: [fuse_dep])
 executable('fill-index', 'fill-index.c', dependencies: [storage_dep])
+executable('bench-history', 'bench-history.c', dependencies: [storage_dep])
