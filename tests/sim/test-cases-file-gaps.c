@@ -366,6 +366,17 @@ START_TEST(a_file_gap_outlasts_its_row)
 }
 END_TEST
 
+START_TEST(a_snapshot_keeps_the_gaps)
+{
+    begin(1, create_with_snapshot);
+    lose_traces(NODES);
+    run(0, delete_image, 0);
+    scene_run(&s, 12000);
+    change_replicas(3);
+    run(1, read_snapshot, -TC_E_DAMAGED);
+}
+END_TEST
+
 START_TEST(the_survivor_of_a_clean_file_ends_the_gaps)
 {
     begin(3, create_files);
@@ -417,7 +428,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {the_largest_file_is_listed_and_ends_with_its_size, new_replicas_inherit_the_gaps,
-                                  a_file_gap_outlasts_its_row, the_survivor_of_a_clean_file_ends_the_gaps,
+                                  a_file_gap_outlasts_its_row, a_snapshot_keeps_the_gaps, the_survivor_of_a_clean_file_ends_the_gaps,
                                   accepting_the_survivor_ends_the_gaps, a_quorum_ends_the_gaps};
 
     return cases_run("file-gaps", tests, ARRAY_SIZE(tests));
