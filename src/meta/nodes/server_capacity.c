@@ -325,14 +325,17 @@ static double fragments_due(const struct space *space, const struct meta_status 
     return held > 0 ? bytes * due / held : 0;
 }
 
-/* How many bytes of files the stripes hold in the space that one byte takes as replicas. Deleting such files frees that much less. */
-static double stripe_density(const struct space *space, double striped)
+/* The most bytes of files that stripes hold in the space that one byte takes as replicas. Deleting such files frees that much less. */
+static double stripe_density(struct meta_server *s, const struct space *space, double striped)
 {
-    double fragments = 1;
+    const struct classes *c = fsm_classes(s->fsm);
+    double fragments = 1, most = 1;
 
+    for (uint32_t i = 0; i < layout_count(c); i++)
+        most = fmax(most, (double)space->n * c->layouts[i].shape.k / (c->layouts[i].shape.k + c->layouts[i].shape.m));
     for (uint32_t i = 0; i < space->n_stores; i++)
         fragments += space->stores[i].gone ? 0 : (double)space->nodes[i].fragment_bytes;
-    return fmax(striped * space->n / fragments, 1);
+    return fmax(striped * space->n / fragments, most); /* Compression raises it, and narrow stripes lower only the average. */
 }
 
 /*
@@ -343,7 +346,7 @@ static void add_fill(struct meta_server *s, const struct space *space, const str
 {
     uint64_t names, blocks;
     const double striped = migration_striped(s), due = fragments_due(space, d);
-    double deleted_stripes, trash, live, taken, files, fill, fullest = 0;
+    double deleted_stripes, trash, live, taken, excess, fill, fullest = 0;
 
     fsm_trash_usage(s->fsm, &names, &blocks);
     deleted_stripes = fmin((double)blocks * BLOCK_SIZE / (striped + 1), 1); /* a fraction */
@@ -358,8 +361,9 @@ static void add_fill(struct meta_server *s, const struct space *space, const str
     STATUS_SET(&d->capacity, percent_full, (uint64_t)(100 * fmin(fill, 1) + 0.5));
     if (fill < FILL_WARNING && fullest <= FILL_TARGET)
         return;
-    files = (live + (taken - live) * stripe_density(space, striped)) / space->cost;
-    STATUS_SET(&d->capacity, excess, whole_bytes(files * (1 - FILL_TARGET / fill)));
+    excess = taken * (1 - FILL_TARGET / fill);
+    excess += fmin(excess, taken - live) * (stripe_density(s, space, striped) - 1); /* The deleted files may all be in stripes. */
+    STATUS_SET(&d->capacity, excess, whole_bytes(excess / space->cost));
     d->capacity.to_relieve = growth_to(s, d, space, (double)o->usable * fill / FILL_TARGET);
 }
 
