@@ -16,6 +16,7 @@
 #include "meta/class/migration.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/fsm_salvage.h"
+#include "meta/nodes/server_promises.h"
 
 #define LOOK_NS (200 * NS_PER_MS)
 #define WEIGH_NS NS_PER_S          /* between evaluations of a trash whose number of entries has not changed */
@@ -283,23 +284,47 @@ static bool waits_for_space(struct meta_server *s, const struct group_iter *it)
     return has_lost_member(s, pg) || pg->n < fsm_genesis(s->fsm)->n;
 }
 
+static unsigned count_in_zone_of(struct meta_server *s, const struct map_pg *pg, uint64_t store)
+{
+    const struct fsm_store *st = fsm_store(s->fsm, store);
+    unsigned n = 0;
+
+    for (unsigned v = 0; st && *st->zone && v < pg->n; v++) {
+        const struct fsm_store *member = fsm_store(s->fsm, pg->voters[v]);
+
+        n += member && strcmp(member->zone, st->zone) == 0;
+    }
+    return n;
+}
+
+static bool shares_a_zone(struct meta_server *s, const struct map_pg *pg)
+{
+    for (unsigned v = 1; v < pg->n; v++) {
+        if (count_in_zone_of(s, pg, pg->voters[v]) > 1)
+            return true;
+    }
+    return false;
+}
+
 uint32_t shortage_paused_by(struct meta_server *s)
 {
     uint64_t sparing[PG_VOTERS_MAX + 1];
     unsigned n = find_sparing(s, DISK_ANY, sparing);
+    const bool crowded = n && s->lead->plan_idle && fsm_has_table(s->fsm) && layout_is_crowded(s, NULL);
 
-    if (!n || !(s->lead->plan_stuck || fsm_unconverted(s->fsm)))
+    if (!n || !(s->lead->plan_stuck || fsm_unconverted(s->fsm) || crowded))
         return 0;
     FOR_EACH_GROUP(it, fsm_groups(s->fsm)) {
         const struct map_pg *pg = it.group;
         const uint64_t *takers = pg->n_next ? pg->next : sparing;
+        const bool waits = waits_for_space(s, &it);
 
         if (group_number(it.id) == 0)
             n = find_sparing(s, it.layout ? it.layout->shape.disks : default_disks(s), sparing);
-        if (!waits_for_space(s, &it))
+        if (!waits && !(crowded && !it.layout && shares_a_zone(s, pg)))
             continue;
         for (unsigned k = 0; k < (pg->n_next ? pg->n_next : n); k++) {
-            if (spares_for(s, takers[k], pg))
+            if (spares_for(s, takers[k], pg) && (waits || !count_in_zone_of(s, pg, takers[k])))
                 return fsm_store(s->fsm, takers[k])->node;
         }
     }
