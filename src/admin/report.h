@@ -23,6 +23,7 @@ struct report {
     struct status_problem_list problems; /* the most severe first */
     struct STATUS_LIST_OF(struct report_clock) clocks;
     const char *cannot_catch_up; /* the suggested action that all nodes that are behind share, once it has been needed */
+    const char *class_fills_cluster; /* the full class whose waiting data is all that fills the disks of the replicas, or NULL */
     struct status_pool pool;
     bool unhealthy; /* there is an error or a warning */
     struct tolerance tolerance;
@@ -59,7 +60,8 @@ const char *report_host(const char *endpoint, char out[HOST_MAX_BYTES]);
 
 /* Sets the `cause` of each problem that follows from another, which itself has none. */
 void report_find_causes(struct report *r);
-bool report_is_cause_of(const struct status_problem *cause, const struct status_problem *p);
+/* Of several problems with one code and subject, only the first is a cause. */
+bool report_is_cause_of(const struct report *r, const struct status_problem *cause, const struct status_problem *p);
 bool report_same_subject(const struct status_subject *a, const struct status_subject *b);
 
 /* ---- report_headline.c ---- */

@@ -54,10 +54,15 @@ bool report_same_subject(const struct status_subject *a, const struct status_sub
     return a->kind == b->kind && a->id == b->id && strcmp(a->name ? a->name : "", b->name ? b->name : "") == 0;
 }
 
-bool report_is_cause_of(const struct status_problem *cause, const struct status_problem *p)
+bool report_is_cause_of(const struct report *r, const struct status_problem *cause, const struct status_problem *p)
 {
-    return p->cause.present && !cause->cause.present && p->cause.code == cause->code &&
-           report_same_subject(&p->cause.subject, &cause->subject);
+    if (!p->cause.present || p->cause.code != cause->code)
+        return false;
+    STATUS_FOREACH(q, r->problems) {
+        if (!q->cause.present && q->code == cause->code && report_same_subject(&p->cause.subject, &q->subject))
+            return q == cause;
+    }
+    return false;
 }
 
 struct search {
@@ -195,7 +200,9 @@ static const struct status_problem *cause_of_fill(const struct search *s, const 
     const struct status_growth *growth = &s->r->leader->capacity.to_relieve;
     const struct status_node *n = growth->disks.n == 1 ? status_find_node(s->r->leader, growth->disks.items[0].beside) : NULL;
 
-    if (!n || !n->crowded || !strstr(p->cure, "or delete at least")) /* Otherwise it is about a storage class. */
+    if (!p->subject.name && s->r->class_fills_cluster)
+        return find(s, p, CODES(PROBLEM_CLUSTER_FULL), &(struct status_subject){.kind = SUBJECT_CLUSTER, .name = s->r->class_fills_cluster});
+    if (!n || !n->crowded || p->subject.name) /* That is the name of a storage class. */
         return NULL;
     return find(s, p, CODES(PROBLEM_NODE_FULL, PROBLEM_NODE_NEARLY_FULL), &(struct status_subject){.kind = SUBJECT_STORAGE, .id = n->node});
 }
@@ -223,7 +230,7 @@ static const struct status_problem *direct_cause(const struct search *s, const s
     if (p->code == PROBLEM_NODE_DRAINING && p->severity > SEVERITY_INFO && placement->withheld >= placement->stuck)
         return find(s, p, CODES(PROBLEM_MOVES_WITHHELD), NULL);
     if (strncmp(p->cure, CURE_AS_FOR_CLUSTER, strlen(CURE_AS_FOR_CLUSTER)) == 0)
-        return find(s, p, CODES(PROBLEM_CLUSTER_FULL), NULL);
+        return find(s, p, CODES(PROBLEM_CLUSTER_FULL), &(struct status_subject){.kind = SUBJECT_CLUSTER});
     if (asks_for_class_disks(p))
         return full_class(s, p);
     if (strcmp(p->cure, CURE_SPREAD) == 0)

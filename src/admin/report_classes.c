@@ -37,13 +37,25 @@ static void check_fill(struct report *r, const struct status_class *c)
 {
     const struct meta_status *leader = r->leader;
     const double percent = c->usable && c->has.free ? 100 - 100 * (double)c->free / (double)c->usable : 0;
+    const bool fills_cluster = (c->waits & STATUS_BIT(CLASS_WAIT_HOLDERS_FULL)) && c->pending >= leader->capacity.excess;
+    enum severity severity = SEVERITY_WARNING;
+    struct status_problem *p;
     char size[16];
 
-    if (percent >= WARN_FROM_PERCENT && *leader->default_disks && strcmp(c->disks, leader->default_disks) != 0 &&
-        leader->holder_groups.healthy == leader->holder_groups.total)
-        problem_add(r, PROBLEM_CLUSTER_FULL, 0, "the class %s is %.0f%% full, with %s available", c->name, percent,
-                    format_bytes(c->free, size))
-            ->cure = report_class_disks(r, c);
+    if (percent < WARN_FROM_PERCENT || !*leader->default_disks || strcmp(c->disks, leader->default_disks) == 0 ||
+        leader->holder_groups.healthy != leader->holder_groups.total)
+        return;
+    STATUS_FOREACH(q, r->problems) {
+        if (fills_cluster && q->code == PROBLEM_CLUSTER_FULL && !q->subject.name) {
+            severity = q->severity;
+            r->class_fills_cluster = c->name;
+        }
+    }
+    p = problem_add(r, PROBLEM_CLUSTER_FULL, 0, "the class %s is %.0f%% full, with %s available", c->name, percent,
+                    format_bytes(c->free, size));
+    p->subject.name = c->name;
+    p->severity = severity;
+    p->cure = report_class_disks(r, c);
 }
 
 /* Nodes that are down are reported separately, so this is about where the fragments are. */

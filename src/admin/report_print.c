@@ -37,7 +37,7 @@ void report_print_problems(const struct report *r)
         print_line(labels[p->severity], "", p->what);
         print_line("", "-> ", p->cure);
         STATUS_FOREACH(effect, r->problems) {
-            if (report_is_cause_of(p, effect))
+            if (report_is_cause_of(r, p, effect))
                 print_line("", "also: ", effect->what);
         }
     }

@@ -96,9 +96,10 @@ const char *report_class_disks(struct report *r, const struct status_class *c)
     }
     for (const struct class_server *s = servers; s < end; s++) {
         const double lacking = bytes * s->groups / groups / FILL_TARGET - s->usable;
+        const unsigned n = MAX((unsigned)((c->k + c->m) * s->groups / groups + 0.5), 1u); /* A disk takes one fragment of a stripe. */
 
-        if (lacking > s->usable / 100)
-            *STATUS_APPEND(&r->pool, growth.disks) = (struct status_disk){.beside = s->node, .bytes = (uint64_t)MIN(lacking, 0x1p62)};
+        for (unsigned i = 0; i < n && lacking > s->usable / 100; i++)
+            *STATUS_APPEND(&r->pool, growth.disks) = (struct status_disk){.beside = s->node, .bytes = (uint64_t)MIN(lacking / n, 0x1p62)};
     }
     return growth.disks.n ? report_text(r, CURE_CLASS_DISKS_START ", of at least %s," CURE_CLASS_DISKS_END, list_disks(r, &growth))
                           : CURE_CLASS_DISKS;

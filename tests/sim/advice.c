@@ -102,7 +102,7 @@ static void await_status(bool (*holds)(enum problem_code code, const char *words
 static const char *printed_advice(const struct report *r, const struct status_problem *p)
 {
     STATUS_FOREACH(cause, r->problems) {
-        if (report_is_cause_of(cause, p))
+        if (report_is_cause_of(r, cause, p))
             return cause->cure;
     }
     return p->cure;

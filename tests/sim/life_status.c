@@ -88,7 +88,7 @@ static void check_problem(struct life_story *l, const struct report *r, const st
             cluster_fail(l->c, "the advice has a placeholder: %s", p->cure);
     }
     STATUS_FOREACH(cause, r->problems)
-        has_cause = has_cause || (report_is_cause_of(cause, p) && cause->severity >= p->severity);
+        has_cause = has_cause || (report_is_cause_of(r, cause, p) && cause->severity >= p->severity);
     if (!has_cause)
         cluster_fail(l->c, "status hides a problem below one that it does not show: %s", p->what);
 }
@@ -124,8 +124,9 @@ void life_log_status(struct life_story *l, const json_t *status)
 
     meta_status_parse(json_deep_copy(json_object_get(status, "cluster")), &leader);
     STATUS_FOREACH(n, leader.stores)
-        cluster_log(l->c, "status: node %u %s used=%" PRIu64 " free=%" PRIu64 " usable=%" PRIu64 " pgs=%" PRIu64 "+%" PRIu64,
-                    n->node, node_state(n), n->used / MIB, n->free / MIB, n->usable / MIB, n->pgs, n->coming);
+        cluster_log(l->c, "status: node %u %s used=%" PRIu64 " free=%" PRIu64 " usable=%" PRIu64 " pgs=%" PRIu64 "+%" PRIu64
+                    " fragments=%" PRIu64, n->node, node_state(n), n->used / MIB, n->free / MIB, n->usable / MIB, n->pgs, n->coming,
+                    n->fragment_bytes / MIB);
     status_fini(&leader);
     json_array_foreach(json_object_get(status, "problems"), i, item) {
         if (json_object_get(item, "cause"))

@@ -14,7 +14,9 @@ const ORDER = ['error', 'warning', 'info'], SEVERITY = {error: 'Error', warning:
 
 /** @param {Problem} p @param {Problem[]} all */
 function problem(p, all) {
-  const effects = all.filter(({cause: c}) => c?.code === p.code && JSON.stringify(c.subject) === JSON.stringify(p.subject));
+  /** @param {Problem['cause']} c */
+  const names = c => c?.code === p.code && JSON.stringify(c.subject) === JSON.stringify(p.subject);
+  const effects = all.find(q => !q.cause && names(q)) === p ? all.filter(q => names(q.cause)) : [];
   const node = p.subject.kind === 'storage' ? p.subject.id : undefined;
   return h('li', {class: `problem ${p.severity}`}, icon(p.severity),
     h('div', null, h('p', {class: 'what'}, h('span', {class: 'unseen'}, `${SEVERITY[p.severity]}: `), withCommands(sentence(p.what))),
