@@ -65,41 +65,60 @@ static const char *growth_action(struct report *r, const struct status_growth *g
 struct class_server {
     char name[MACHINE_NAME_SIZE];
     uint32_t node;
-    double groups, usable;
+    double groups, usable, taken;
 };
 
-/* Each server must be able to keep its share of the fragments, including those of the data that is waiting to move into the class. */
+/* Adds up the running nodes of one @kind for each server, and returns the number of those. @out has room for one more than all nodes. */
+static unsigned find_class_servers(const struct meta_status *leader, const char *kind, struct class_server *out)
+{
+    unsigned n = 0;
+
+    STATUS_FOREACH(node, leader->nodes) {
+        struct class_server *at = out;
+
+        if (node->state != NODE_UP || strcmp(node->kind, kind) != 0 || (node->admin == ADMIN_DRAIN && !node->holder_groups))
+            continue;
+        tolerance_machine_of(leader, node->endpoint, node->machine, out[n].name);
+        while (strcmp(at->name, out[n].name) != 0)
+            at++;
+        n += at == &out[n];
+        at->node = node->node;
+        at->groups += (double)node->holder_groups;
+        at->usable += node->admin == ADMIN_DRAIN ? 0 : (double)node->usable;
+        at->taken += (double)(node->usable - MIN(node->usable, node->free));
+    }
+    return n;
+}
+
+/*
+ * Each server must be able to keep its share of the fragments, including those of the data that is waiting to move into the class. If
+ * every stripe needs every server, the shares are equal, and the fullest server shows how much the others lack.
+ */
 const char *report_class_disks(struct report *r, const struct status_class *c)
 {
-    struct class_server *servers, *end;
+    struct class_server *servers;
     struct status_growth growth = {0};
-    double groups = 0, bytes;
+    double groups = 0, bytes = 0, most = 0;
+    unsigned n;
 
     if (!c->k || !*c->disks || !*r->leader->default_disks || strcmp(c->disks, r->leader->default_disks) == 0)
         return CURE_CLASS_DISKS;
-    bytes = (double)c->pending * (c->logical ? (double)c->stored / (double)c->logical : (double)(c->k + c->m) / c->k);
-    servers = end = status_keep(&r->pool, tc_calloc(r->leader->nodes.n + 1, sizeof(*servers)));
-    STATUS_FOREACH(n, r->leader->nodes) {
-        struct class_server *at = servers;
-
-        if (n->state != NODE_UP || !n->holder_groups || strcmp(n->kind, c->disks) != 0)
-            continue;
-        tolerance_machine_of(r->leader, n->endpoint, n->machine, end->name);
-        while (strcmp(at->name, end->name) != 0)
-            at++;
-        end += at == end;
-        at->node = n->node;
-        at->groups += (double)n->holder_groups;
-        at->usable += n->admin == ADMIN_DRAIN ? 0 : (double)n->usable;
-        groups += (double)n->holder_groups;
-        bytes += (double)(n->usable - MIN(n->usable, n->free));
+    servers = status_keep(&r->pool, tc_calloc(r->leader->nodes.n + 1, sizeof(*servers)));
+    n = find_class_servers(r->leader, c->disks, servers);
+    for (const struct class_server *s = servers; s < servers + n; s++) {
+        groups += s->groups;
+        bytes += s->taken;
+        most = MAX(most, s->taken);
     }
-    for (const struct class_server *s = servers; s < end; s++) {
-        const double lacking = bytes * s->groups / groups / FILL_TARGET - s->usable;
-        const unsigned n = MAX((unsigned)((c->k + c->m) * s->groups / groups + 0.5), 1u); /* A disk takes one fragment of a stripe. */
+    bytes = n <= c->k + c->m ? most * n : bytes;
+    bytes += (double)c->pending * (c->logical ? (double)c->stored / (double)c->logical : (double)(c->k + c->m) / c->k);
+    for (const struct class_server *s = servers; s < servers + n && groups > 0; s++) {
+        const double share = n <= c->k + c->m ? 1.0 / n : s->groups / groups, lacking = bytes * share / FILL_TARGET - s->usable;
+        const unsigned disks = MAX((unsigned)((c->k + c->m) * share + 0.4), 1u); /* A disk takes one fragment of a stripe. */
 
-        for (unsigned i = 0; i < n && lacking > s->usable / 100; i++)
-            *STATUS_APPEND(&r->pool, growth.disks) = (struct status_disk){.beside = s->node, .bytes = (uint64_t)MIN(lacking / n, 0x1p62)};
+        for (unsigned i = 0; i < disks && lacking > s->usable / 100; i++)
+            *STATUS_APPEND(&r->pool, growth.disks) = (struct status_disk){.beside = s->node,
+                                                                          .bytes = (uint64_t)MIN(lacking / disks, 0x1p62)};
     }
     return growth.disks.n ? report_text(r, CURE_CLASS_DISKS_START ", of at least %s," CURE_CLASS_DISKS_END, list_disks(r, &growth))
                           : CURE_CLASS_DISKS;

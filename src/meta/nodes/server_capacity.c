@@ -308,21 +308,23 @@ static double leaving_bytes(struct meta_server *s, const struct space *space)
     return held > 0 ? bytes / held : 0;
 }
 
-/* The fragments of failed nodes that the others still have to take over, estimated from what those hold for each holder group. */
+/* The fragments of failed nodes that the others still have to take over. Only the fullest position is certain to have all of its own. */
 static double fragments_due(const struct space *space, const struct meta_status *d)
 {
-    double bytes = 0, held = 0, due = 0;
+    double per_group = 0, due = 0;
 
     for (uint32_t i = 0; i < space->n_stores; i++) {
-        const struct placement_store *node = &space->stores[i];
-
-        if (node->foreign)
-            continue;
-        bytes += node->alive ? (double)space->nodes[i].fragment_bytes : 0;
-        held += node->alive ? (double)d->stores.items[i].holder_groups : 0;
-        due += !node->alive && node->role == PLACEMENT_OUT ? (double)d->stores.items[i].holder_groups : 0;
+        if (space->stores[i].alive && !space->stores[i].foreign && d->stores.items[i].holder_groups && !d->stores.items[i].leaving)
+            per_group = fmax(per_group, (double)space->nodes[i].fragment_bytes / (double)d->stores.items[i].holder_groups);
     }
-    return held > 0 ? bytes * due / held : 0;
+    for (uint32_t i = 0; i < space->n_stores; i++) {
+        const struct placement_store *node = &space->stores[i];
+        const double last_reported = space->nodes[i].total ? (double)space->nodes[i].fragment_bytes : (double)INFINITY;
+
+        if (!node->alive && !node->foreign && node->role == PLACEMENT_OUT)
+            due += fmin(per_group * (double)d->stores.items[i].holder_groups, last_reported);
+    }
+    return due;
 }
 
 /* The most bytes of files that stripes hold in the space that one byte takes as replicas. Deleting such files frees that much less. */
