@@ -217,6 +217,15 @@ static bool quota_lift(struct run *x, struct comparison *c)
     return true;
 }
 
+/* A mount reports a loss to only one sync, so the final one would not repeat this error. */
+static bool sync_mount(struct run *x)
+{
+    if (ioctl(x->r->live, TERCET_IOC_SYNC) == 0)
+        return true;
+    rollback_problem(x->r, tc_strdup(x->r->path), tc_asprintf("cannot make the changes durable: %s", strerror(errno)));
+    return false;
+}
+
 void settings_finish(struct run *x)
 {
     bool synced = false;
@@ -229,7 +238,7 @@ void settings_finish(struct run *x)
 
         if (!k->quota_path || !has_quota(&k->s))
             continue;
-        synced = synced || ioctl(x->r->live, TERCET_IOC_SYNC) == 0; /* The leader has to know the new directories. */
+        synced = synced || sync_mount(x); /* The leader has to know the new directories. */
         r = quota_send(x, &req);
         if (r < 0)
             quota_not_restored(x, tc_strdup(k->quota_path), &k->s, tc_strerror(r));
@@ -369,7 +378,7 @@ static void class_restore(struct run *x, struct comparison *c, bool is_new)
         const bool was_coded = !is_new && is_coded(here(x, LIVE));
         int r;
 
-        (void)ioctl(x->r->live, TERCET_IOC_SYNC); /* The request fails if the leader does not know the directory. */
+        (void)sync_mount(x); /* The request fails if the leader does not know the directory. */
         r = admin_send(x, MSG_CLASS, &(struct class_req){.op = CLASS_SET, .name = wire_str_of(name), .ino = c->now->ino});
         if (r < 0)
             why = tc_strerror(r);
