@@ -138,7 +138,8 @@ void watch_confirm(const struct watch *w, struct ledger *l)
         if (e->target != w->target || !e->problem)
             continue;
         HASH_FIND(hh, w->problems, &e->id, sizeof e->id, x);
-        e->seen_ms = MAX(e->seen_ms, is_down(w, e->subject) ? w->ended_ms : x ? x->last_ms : 0);
+        e->seen_here_ms = MAX(e->seen_here_ms, is_down(w, e->subject) ? w->ended_ms : x ? x->last_ms : 0);
+        e->seen_ms = MAX(e->seen_ms, e->seen_here_ms);
     }
 }
 
@@ -154,6 +155,15 @@ static uint64_t absent_ms(const struct watch *w, const struct ledger_entry *e)
     if (!w->term || (x && x->problem))
         return 0;
     return w->began_ms - MIN(w->began_ms, since_ms);
+}
+
+/*
+ * How long the problem must have been absent. If only other notifiers have seen it lately, their silence must outlast one of their rounds,
+ * which takes longer than a short delay when they wait for an unreachable server or for a delivery.
+ */
+static uint64_t absence_needed_ms(const struct watch *w, const struct ledger_entry *e)
+{
+    return e->seen_here_ms && e->seen_here_ms + w->delay_ms >= e->seen_ms ? w->delay_ms : MAX(w->delay_ms, (uint64_t)NOTIFY_LOCK_MS);
 }
 
 /* What the ledger keeps of a problem, for the message that resolves it. A long one loses its text, and then the end of its name. */
@@ -201,11 +211,11 @@ static bool plan_resolved(const struct watch *w, const struct ledger *l, uint64_
 
         if (e->target != w->target || !e->problem)
             continue;
-        if (absent_ms(w, e) < w->delay_ms / 2) {
+        if (absent_ms(w, e) < absence_needed_ms(w, e) / 2) {
             ++*ret_open;
             continue;
         }
-        due = due || absent_ms(w, e) >= w->delay_ms;
+        due = due || absent_ms(w, e) >= absence_needed_ms(w, e);
         problem = json_loads(e->problem, 0, NULL);
         json_array_append_new(p->resolved, problem ? problem : json_object());
         add_entry(p, l, (struct notify_entry){.target = e->target, .id = e->id, .subject = e->subject}, wall_ms);

@@ -5,8 +5,8 @@
  *
  * A problem is identified by its code and its subject. It is announced when it is present and was first observed at least the target's
  * delay ago, and an absence that is shorter than the delay does not restart that time. It is resolved when no notifier has seen it for the
- * delay. Whatever is at least halfway there goes into the same message. A problem that has become more severe than it was announced is
- * announced again, by the same rule.
+ * delay, and for at least NOTIFY_LOCK_MS if only others have seen it lately. Whatever is at least halfway there goes into the same message.
+ * A problem that has become more severe than it was announced is announced again, by the same rule.
  *
  * It is pure. Times are in milliseconds on the monotonic clock, except for @wall_ms.
  */

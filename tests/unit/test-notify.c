@@ -242,6 +242,29 @@ START_TEST(a_problem_that_only_one_notifier_sees_stays_open)
 }
 END_TEST
 
+/* A notifier that waits for an unreachable server sees its problem less often than a short delay. */
+START_TEST(a_slow_notifier_keeps_its_problem_open)
+{
+    a.watch.delay_ms = b.watch.delay_ms = 2000;
+    for (unsigned i = 0; i < 20; i++) {
+        add(PROBLEM_SERVER_UNREACHABLE, 3);
+        run(&a, 2 * ROUND_MS);
+        share(&a, &b);
+        clear();
+        run(&b, 2 * ROUND_MS);
+        share(&b, &a);
+    }
+    SENT(1, 1, 0);
+    run(&b, NOTIFY_LOCK_MS); /* The first one has died. */
+    SENT(2, 1, 1);
+    add(PROBLEM_SERVER_UNREACHABLE, 3);
+    run(&b, 3 * ROUND_MS);
+    clear();
+    run(&b, ROUND_MS); /* Whoever has seen the problem waits only for the delay. */
+    SENT(4, 2, 2);
+}
+END_TEST
+
 START_TEST(a_storm_is_batched_and_bounded)
 {
     for (uint32_t node = 1; node <= 100; node++) {
@@ -426,6 +449,7 @@ int main(void)
     tcase_add_test(all, what_cannot_be_seen_is_not_resolved);
     tcase_add_test(all, another_notifier_takes_over);
     tcase_add_test(all, a_problem_that_only_one_notifier_sees_stays_open);
+    tcase_add_test(all, a_slow_notifier_keeps_its_problem_open);
     tcase_add_test(all, a_storm_is_batched_and_bounded);
     tcase_add_test(all, names_stay_text);
     tcase_add_test(all, chat_services_get_no_mentions_and_no_more_than_they_accept);

@@ -18,6 +18,7 @@ struct ledger_entry {
     uint64_t target, id, stamp, subject;
     char *problem;   /* NULL if it is resolved */
     uint64_t seen_ms; /* when any notifier last saw the problem, on this host's monotonic clock */
+    uint64_t seen_here_ms; /* when this copy's own notifier last saw it; it is not shared */
 };
 
 /* Zeroed, it is empty. The entries are in ascending order of target and ID. */
