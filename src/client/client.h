@@ -142,7 +142,7 @@ uint64_t tc_send_window(const struct tc_client_config *cfg);
 void tc_client_shutdown(struct tc_client *c, uint64_t timeout_ms, tc_status_fn *done, void *arg);
 /* Free at once: nothing is flushed; calls in flight get no callback. Accepts NULL. */
 void tc_client_free(struct tc_client *c);
-/* All that this client has buffered is durable, as by an fsync of every file. */
+/* All that this client has buffered is durable, as by an fsync of every file. It fails once for each earlier, unreported loss. */
 struct tc_call *tc_sync(struct tc_client *c, tc_status_fn *fn, void *arg);
 /* Bytes that tc_client_shutdown() could not write out. */
 uint64_t tc_unsaved(const struct tc_client *c);

@@ -8,6 +8,7 @@ client_sources = files(
   'inodes/commit.c',
   'inodes/dir.c',
   'inodes/dirty.c',
+  'inodes/discards.c',
   'inodes/early_release.c',
   'inodes/evict.c',
   'inodes/fetch.c',

@@ -19,3 +19,7 @@ bool unsaved_is_arriving(const struct tc_client *c);
 struct unsaved unsaved_report(struct tc_client *c);
 /* Counts the writes and operations that @c has already given up, each of which it logged at the time. */
 uint64_t unsaved_discarded(const struct tc_client *c);
+/* Counts the files whose data @c has discarded without any application having been told. tc_sync() does not lower it. */
+uint64_t unsaved_untold(const struct tc_client *c);
+/* Whether there is such a file, or a lost metadata operation that no fsync has reported. */
+bool unsaved_has_untold_loss(const struct tc_client *c);

@@ -53,6 +53,7 @@ void cluster_info_reply(fuse_req_t req, size_t size)
         fprintf(out, "%s%s", i ? "," : "", servers[i]);
     fprintf(out, "%s%c%s%c%s", n ? "" : m->kept->members, '\0', config_path(m), '\0', own_key_watched() ? own_key_path() : KEYFILE_NONE);
     fprintf(out, "%c%s%c%s", '\0', state_of(m), '\0', m->root && !m->early && !unsaved_exists(m->client) ? TERCET_CLEAN : "");
+    fprintf(out, "%c%s", '\0', m->client && unsaved_has_untold_loss(m->client) ? TERCET_LOST : "");
     (void)fclose(out);
     if (size == 0)
         fuse_reply_xattr(req, len);

@@ -16,9 +16,9 @@
 
 /*
  * A read-only attribute of every file, which listxattr(2) omits: the metadata servers (with commas), the path of the configuration (may be
- * empty), the path of the key file, the first of the states below that applies, and TERCET_CLEAN if that applies, separated by NULs. Older
- * daemons end the list earlier. Unlike an ioctl it needs no open file and no permission check, so the mount answers even while its servers
- * are down.
+ * empty), the path of the key file, the first of the states below that applies, and TERCET_CLEAN and TERCET_LOST if they apply, separated
+ * by NULs. Older daemons end the list earlier. Unlike an ioctl it needs no open file and no permission check, so the mount answers even
+ * while its servers are down.
  */
 #define TERCET_XATTR_CLUSTER "system.tercet.cluster"
 /* The mount has never had a session, so it holds no open files and no unwritten data. */
@@ -26,9 +26,12 @@
 #define TERCET_FENCED "fenced"           /* It is read-only after an eviction or a lost lock. */
 #define TERCET_FENCE_MOUNT "fence=mount" /* It has that option. */
 #define TERCET_CLEAN "clean"             /* The daemon has no unwritten data. */
+#define TERCET_LOST "lost"               /* It has lost changes, and no application has been told. */
 #define TERCET_CLUSTER_SIZE 16384u       /* enough for the value */
 
-enum tercet_field { TERCET_FIELD_SERVERS, TERCET_FIELD_CONFIG, TERCET_FIELD_KEY, TERCET_FIELD_STATE, TERCET_FIELD_CLEAN };
+enum tercet_field {
+    TERCET_FIELD_SERVERS, TERCET_FIELD_CONFIG, TERCET_FIELD_KEY, TERCET_FIELD_STATE, TERCET_FIELD_CLEAN, TERCET_FIELD_LOST
+};
 
 /* Returns a field of the @len bytes of @value, which a NUL follows. One that is missing is empty. */
 static inline const char *tercet_cluster_field(const char *value, size_t len, enum tercet_field field)
@@ -55,7 +58,10 @@ struct tercet_record {
 /* What statfs(2) reports as free inodes unless a quota limits them. It is a number that df can show. */
 #define TERCET_FILES_UNLIMITED (UINT64_C(1) << 40)
 
-/* On any directory: returns when everything that this mount has buffered, for any program, is durable. */
+/*
+ * On any directory: returns when everything that this mount has buffered, for any program, is durable. It fails once for each loss that no
+ * application has been told of, however old, so a caller must not ignore its result.
+ */
 #define TERCET_IOC_SYNC _IO('t', 0xc0)
 
 /* The version of the daemon that serves the mount, and its history of takeovers. */

@@ -143,6 +143,11 @@ static void report_losses(struct daemon *d, int status)
         LOG_ERR("fuse", "some buffered writes failed during the final flush; they are lost", "errors=%lu", (unsigned long)discarded);
         d->exit_code = CLI_FAILED;
     }
+    if (unsaved_untold(d->mount.client)) {
+        LOG_ERR("fuse", "written data was discarded, and no application has received the error; see the earlier messages", "files=%lu",
+                (unsigned long)unsaved_untold(d->mount.client));
+        d->exit_code = CLI_FAILED;
+    }
     if (status < 0 && d->exit_code == CLI_OK)
         LOG_WARN("fuse", "all written data is durable, but the session cannot be closed; the metadata servers will expire it", "error=%s",
                  tc_error_name(status));

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
+#include "client/unsaved.h"
 #include "common/store/space_reserve.h"
 #include "meta/fsm/fsm.h"
 #include "sim/nemesis.h"
@@ -204,6 +205,52 @@ START_TEST(opened_after_a_loss)
     actor_new(&s.c->clients[0], late_opener, &s);
     ck_assert(scene_wait(&s, &s.ended, 30000));
     ck_assert_int_eq(s.status, -TC_E_NOSPC);
+}
+END_TEST
+
+static void forgetful_writer(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct tc_client *c = a->cl->tc;
+    struct tc_file *f;
+
+    ck_assert_int_eq(make_file(a, LEN), 0);
+    tc_release(c, s->f);
+    while (!c->stats.errors || (s->stale && c->x_list))
+        actor_sleep(a, 100 * NS_PER_MS);
+    ck_assert_int_eq(a_sync(a), -TC_E_NOSPC);
+    ck_assert_int_eq(a_sync(a), 0);
+    ck_assert_uint_eq(unsaved_untold(c), 1);
+    ck_assert_int_eq(a_open(a, s->ino, TC_OPEN_READ, &f), 0);
+    ck_assert_int_eq(a_fsync(a, f), -TC_E_NOSPC);
+    tc_release(c, f);
+    ck_assert_uint_eq(unsaved_untold(c), 0);
+    s->ended = true;
+}
+
+/* The data of a closed file is discarded. A sync of the whole mount fails once, and leaves the error for the file's users. */
+static void sync_after_a_loss(bool lease_ends)
+{
+    struct scene s = {.ttl_ms = 10000, .faults = FAULT_FULL};
+
+    ck_assert(scene_start(&s, 1, NULL));
+    for (unsigned i = 0; i < 3; i++)
+        sim_disk_others(sim_node_disk(s.c->stores[i].node), true);
+    scene_run(&s, 2000);
+    s.stale = lease_ends;
+    actor_new(&s.c->clients[0], forgetful_writer, &s);
+    ck_assert(scene_wait(&s, &s.ended, 60000));
+}
+
+START_TEST(synced_soon_after_a_loss)
+{
+    sync_after_a_loss(false);
+}
+END_TEST
+
+START_TEST(synced_long_after_a_loss)
+{
+    sync_after_a_loss(true);
 }
 END_TEST
 
@@ -555,7 +602,7 @@ int main(void)
     const TTest *const tests[] = {members_full, refused_for_good, opened_after_a_loss, room_of_a_new_leader, trash_of_a_new_leader,
                                   sparse_files_take_the_inodes, snapshots_take_the_inodes, others_take_the_inodes_before_a_merge,
                                   deleting_when_all_disks_are_full, deleting_when_one_node_is_full, deleting_when_one_of_five_is_full,
-                                  attributes_may_only_shrink};
+                                  attributes_may_only_shrink, synced_soon_after_a_loss, synced_long_after_a_loss};
 
     return cases_run("full disks", tests, ARRAY_SIZE(tests));
 }

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "client/unsaved.h"
+#include "client/unsaved.h"
 #include "client/writeback/writeback_internal.h"
 #include "common/env/takeover_memory.h"
 #include "sim/scene.h"
@@ -339,6 +340,8 @@ static void begins_anew(struct actor *a)
     while (!s->replaced)
         actor_sleep(a, 100 * NS_PER_MS);
     actor_sleep(a, 5 * NS_PER_S);
+    ck_assert_uint_eq(unsaved_untold(a->cl->tc), 1); /* The data of the locked file is lost, and the writer learns that here. */
+    ck_assert_int_eq(a_write(a, s->f, (const uint8_t[]){1}, 1, 0, false), -TC_E_IO);
     a->cl->tc->writeback->refused_at = 0;
     ck_assert_int_eq(a_make(a, tc_client_root(a->cl->tc), "e", S_IFDIR | 0755, true), 0);
     it.dir = a->ino;

@@ -30,6 +30,7 @@
 enum {
     FLUSH_DONE = 0,
     FLUSH_LATE = -1,       /* as returned by process_run() */
+    FLUSH_LOST = 253,      /* the mount has lost data earlier, and no application has been told */
     FLUSH_NO_ANSWER = 254, /* the mount gave up waiting for its servers */
     FLUSH_NOT_ASKED = 255, /* because of --force, missing permissions, or a daemon of the first release */
 };
@@ -62,12 +63,27 @@ static int write_out(void *dir)
     return errno == ENOTTY || errno == ENOSYS ? FLUSH_NOT_ASKED : errno;
 }
 
-static int is_clean(void *dir)
+static bool mount_says(const char *dir, enum tercet_field field, const char *word)
 {
     char value[TERCET_CLUSTER_SIZE] = "";
     const ssize_t n = getxattr(dir, TERCET_XATTR_CLUSTER, value, sizeof value - 1);
 
-    return n > 0 && strcmp(tercet_cluster_field(value, (size_t)n, TERCET_FIELD_CLEAN), TERCET_CLEAN) == 0;
+    return n > 0 && strcmp(tercet_cluster_field(value, (size_t)n, field), word) == 0;
+}
+
+static int is_clean(void *dir)
+{
+    return mount_says(dir, TERCET_FIELD_CLEAN, TERCET_CLEAN);
+}
+
+static int has_lost(void *dir)
+{
+    return mount_says(dir, TERCET_FIELD_LOST, TERCET_LOST);
+}
+
+static bool is_loss(int written)
+{
+    return written > 0 && written < FLUSH_NO_ANSWER;
 }
 
 /* Returns the result of write_out(). A clean mount does not wait out an outage, as when all machines shut down together. */
@@ -84,6 +100,14 @@ static int flush(char *dir, uint64_t end_ns)
             return FLUSH_DONE;
     }
     return process_run(write_out, dir, end_ns);
+}
+
+/* A flush does not show a loss that an earlier one has reported, and during an outage it shows nothing. */
+static int flush_and_check(char *dir, uint64_t end_ns)
+{
+    const int written = flush(dir, end_ns);
+
+    return !is_loss(written) && process_run(has_lost, dir, monotonic_ns() + UNMOUNT_NS) == true ? FLUSH_LOST : written;
 }
 
 static int unmount(void *dir)
@@ -123,9 +147,9 @@ static int await_rest(const struct umount *u, const char *dev, const struct moun
     bool may_stay = written == FLUSH_DONE || force; /* The daemon need not be waited for if others still use it. */
     char *elsewhere;
 
-    if (written > 0 && written < FLUSH_NO_ANSWER)
+    if (is_loss(written))
         return cli_fail(u->cli, FAIL_INCOMPLETE, "%s is unmounted, but some written data could not be saved: %s", cli_quote(u->dir),
-                        strerror(written));
+                        written == FLUSH_LOST ? "it was discarded earlier; see the mount's log" : strerror(written));
     elsewhere = mounts_elsewhere(dev, u->instance);
     if (elsewhere) {
         (void)cli_fail(u->cli, FAIL_INCOMPLETE, "%s is unmounted here, but still mounted on %s. Its daemon keeps running until the last "
@@ -148,7 +172,7 @@ static int umount_dir(const struct cli *cli, struct mountinfo *m)
     int written = FLUSH_NOT_ASKED, r;
 
     if (!force || daemon.record < 0) /* With --force, the mount is asked briefly, and only if the daemon's outcome may stay unknown. */
-        written = flush(m->dir, force ? monotonic_ns() + UNMOUNT_NS : u->end_ns);
+        written = flush_and_check(m->dir, force ? monotonic_ns() + UNMOUNT_NS : u->end_ns);
     r = process_run(unmount, m->dir, MAX(u->end_ns, monotonic_ns() + UNMOUNT_NS));
     if (r == 0)
         r = await_rest(u, m->dev, &daemon, written);
@@ -156,8 +180,9 @@ static int umount_dir(const struct cli *cli, struct mountinfo *m)
         r = cli_fail(u->cli, FAIL_UNREACHABLE, "%s could not be unmounted within %llu s; try --force or --lazy", cli_quote(u->dir),
                      (unsigned long long)timeout_s);
     else
-        r = cli_fail(u->cli, FAIL_SYSTEM, "cannot unmount %s; if it is busy, `fuser -m %s` shows which processes use it",
-                     cli_quote(u->dir), cli_quote(u->dir));
+        r = cli_fail(u->cli, FAIL_SYSTEM, "cannot unmount %s; if it is busy, `fuser -m %s` shows which processes use it%s",
+                     cli_quote(u->dir), cli_quote(u->dir),
+                     is_loss(written) ? ". In addition, some written data could not be saved; see the mount's log" : "");
     mount_daemon_close(&daemon);
     return r;
 }

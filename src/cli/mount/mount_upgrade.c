@@ -67,7 +67,8 @@ static int report(const struct cli *cli, const char *dir, const struct outcome *
                         strerror(o->after_error));
     if (o->after.generation == o->before.generation && error != ENOEXEC)
         return cli_fail(cli, failure_of(error), "cannot upgrade %s: %s; nothing was changed", cli_quote(dir),
-                        error == EPERM ? "only root or the user who mounted it can do that" : "some written data could not be flushed");
+                        error == EPERM ? "only root or the user who mounted it can do that"
+                                       : "some written data could not be saved (see the mount's log, and try again)");
     if (error == ENOEXEC || o->after.went_back)
         return cli_fail(cli, FAIL_TOO_OLD, "%s: the installed version cannot take over this mount, so version %s continues to serve it; "
                         "see the mount's log", cli_quote(dir), o->after.version);

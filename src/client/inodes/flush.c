@@ -7,6 +7,7 @@
  * A flight gets its version, and with it size and mtime of the file, at launch (PROTOCOL 4.7): what is launched
  * later has a higher seq. Launching waits for a committed reach at or above the size, and for truncates.
  */
+#include "client/inodes/discards.h"
 #include "client/inodes/early_release.h"
 #include "client/inodes/inodes.h"
 
@@ -257,6 +258,7 @@ static void flight_done(struct qwrite *w, int status)
                     "ino=%lu block=%lu count=%u error=%s",
                     (unsigned long)i->ino, (unsigned long)f->first, w->count, tc_error_name(status));
             c->stats.errors++;
+            discards_add(i, status);
             files_error(i, status, false);
             outside_discard(c, i, f->first * BLOCK_SIZE, (uint64_t)w->count * BLOCK_SIZE);
         }

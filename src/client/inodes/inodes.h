@@ -426,6 +426,7 @@ struct tc_file {
     bool failed;   /* its data or lock was lost to expiry: every later read and write fails (2.3) */
     bool lock_lost; /* It has failed because of a lost lock, and is still open (9.3). */
     bool mapped;   /* what is read through it is cached outside, whatever its flags say */
+    bool whole_mount;  /* tc_sync() has opened it, and not an application. */
     bool clones_whole; /* tc_clone_whole_next() */
     uint32_t prefetched_blocks; /* that it has taken over and not read yet */
     struct read_stream stream;
@@ -526,6 +527,7 @@ struct tc_client {
 
     struct { /* lost_lease.c: X that was lost, or may be */
         struct lost_lease *saved;
+        struct discard *discards; /* discards.h */
         struct env_timer timer;
         bool doubted; /* there may be X in doubt */
         bool learning; /* buffered_writes.c: their epochs are not known yet, so nothing can be asked of them */

@@ -6,6 +6,7 @@
  * One reference per inode is kept: the id of the newest grant, and the kinds held under it. The leader has only one
  * too, so a new read lease replaces the previous one without a release. X has a struct xlease as long as it is held.
  */
+#include "client/inodes/discards.h"
 #include "client/inodes/kernel_size.h"
 #include "client/takeover/session_resume.h"
 #include "client/writeback/writeback.h"
@@ -543,6 +544,7 @@ void lease_lost(struct tc_client *c, struct inode *i, int error)
     } else if (dirty_has_writes(i) || i->x->rec->cut) {
         LOG_ERR("client", "write lease lost; buffered writes were discarded", "ino=%lu blocks=%lu error=%s", (unsigned long)i->ino,
                 (unsigned long)i->dirty_blocks, tc_error_name(error));
+        discards_add(i, error);
         files_error(i, error, true);
     }
     if (!i->saved)

@@ -14,6 +14,7 @@
  * not used until the leader has accepted a commit (an update of the size and times) under it. If it has writes in flight, all of this
  * client's requests to storage nodes are held back until then. inodes.h has the interface.
  */
+#include "client/inodes/discards.h"
 #include "client/inodes/inodes.h"
 
 #include "common/base/log.h"
@@ -70,6 +71,7 @@ void lost_lease_discard(struct tc_client *c, struct inode *i, int error)
         LOG_ERR("client", "buffered writes were lost; the application gets an error", "ino=%lu blocks=%lu error=%s", (unsigned long)i->ino,
                 (unsigned long)i->dirty_blocks, tc_error_name(error));
         c->stats.errors++;
+        discards_add(i, -TC_E_IO);
         files_error(i, -TC_E_IO, true);
         i->last_write.epoch = 0; /* The loss is reported only once. */
     }

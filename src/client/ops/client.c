@@ -5,6 +5,7 @@
  * Leaving: everything dirty is flushed, X is given back, then the session is closed by an entry; each step is
  * looked at again every few milliseconds until the time allowed is up. New changes fail with ENOTCONN from the start.
  */
+#include "client/inodes/discards.h"
 #include "client/clock.h"
 #include "client/mapped_stores.h"
 #include "client/ops/ops.h"
@@ -124,6 +125,7 @@ void tc_client_free(struct tc_client *c)
     meta_conn_close(&c->link);
     delegation_requests_drop(c);
     inodes_fini(c);
+    discards_fini(c);
     prefetch_fini(c);
     outside_fini(c);
     lease_fini(c);

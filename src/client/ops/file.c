@@ -5,6 +5,7 @@
  * A file (struct tc_file) is one open file description of the caller. It pins its inode and carries the error
  * of data that was lost after write() had returned: reported once, by the next fsync or flush.
  */
+#include "client/inodes/discards.h"
 #include "client/inodes/kernel_size.h"
 #include "client/clock.h"
 #include "client/ops/ops.h"
@@ -42,10 +43,14 @@ int file_error(struct tc_file *f)
 {
     int error = f->error;
 
-    if (error) {
-        f->ino->unheard = f->error = 0;
-        takeover_save_errors(f);
-    }
+    if (!error)
+        return 0;
+    f->error = 0;
+    takeover_save_errors(f);
+    if (!f->whole_mount)
+        discards_told(f->ino);
+    if (!discards_has(f->ino))
+        f->ino->unheard = 0;
     return error;
 }
 
@@ -53,6 +58,7 @@ bool file_refuses(struct tc_call *call)
 {
     if (!call->file || !call->file->failed)
         return false;
+    discards_told(call->file->ino);
     call_finish(call, -TC_E_IO);
     return true;
 }

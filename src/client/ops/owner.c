@@ -6,6 +6,7 @@
  *    ▲ └──► REVOKE ─┐
  *    └──────────────┘
  */
+#include "client/inodes/discards.h"
 #include "client/owner.h"
 
 #include <string.h>
@@ -176,6 +177,7 @@ static void forget_remnants(struct tc_client *c, struct inode *i)
     if (i->locks) /* The servers no longer honor its lock delegation. */
         c->lock_hooks->recalled(c, i->ino);
     i->unheard = i->write_error = 0;
+    discards_disown(i);
     i->write_refused = false;
     (void)writeback_take_loss(c, i);
     if (i->dir)

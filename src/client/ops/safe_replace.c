@@ -22,6 +22,7 @@
  * short. A deferred truncation is committed before any request about the trash and, if the trash is enabled, before the file is renamed,
  * linked or deleted.
  */
+#include "client/inodes/discards.h"
 #include "client/ops/ops.h"
 
 #include "common/base/test_rules.h"
@@ -51,6 +52,8 @@ int replace_flushed(struct tc_client *c, uint64_t ino, int status)
         return i->write_error ? i->write_error : -TC_E_IO; /* The new content is incomplete, so the old one must stay. */
     status = i->unheard; /* The same holds if data was discarded and that has not been reported. */
     i->unheard = 0;
+    if (status)
+        discards_told(i);
     return status;
 }
 

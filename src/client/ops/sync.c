@@ -8,11 +8,12 @@
  *
  * An application's fsync of a file or directory also waits for all earlier operations in the metadata write-back log (writeback.h), and
  * fails with EIO if any were lost (PROTOCOL 11.14). syncfs is an fsync of that log, and of every inode that has a write lease or data that
- * was retained when its lease was lost.
+ * was retained when its lease was lost. It also fails once for any earlier discard that no application has been told of (discards.h).
  *
  * Other operations, such as O_SYNC writes, use the same steps through sync_step() and inode_sync(). tc_unsaved() tells how much is not
  * durable yet.
  */
+#include "client/inodes/discards.h"
 #include "client/ops/ops.h"
 #include "client/writeback/writeback.h"
 #include "client/writeback/delegation_turns.h"
@@ -205,6 +206,7 @@ struct tc_call *tc_fsync_dir(struct tc_client *c, uint64_t ino, tc_status_fn *fn
 /* ---- all files ------------------------------------------------------------------------------------------------------ */
 
 struct sync_all {
+    struct tc_client *c;
     unsigned pending;
     int status;        /* the first error */
     struct waitq asks; /* the tc_sync() call, unless it was given up */
@@ -214,6 +216,10 @@ static void part_ended(struct sync_all *s)
 {
     if (--s->pending > 0)
         return;
+    if (s->asks.head) { /* A call that was given up reports nothing. */
+        s->status = s->status ? s->status : discards_unsynced(s->c);
+        discards_mark_synced(s->c);
+    }
     waitq_fail(&s->asks, s->status);
     free(s);
 }
@@ -231,6 +237,9 @@ static void sync_file(struct sync_all *s, struct tc_client *c, const struct inod
 {
     struct tc_file *f = tc_file_new(c, i->ino, TC_OPEN_WRITE);
 
+    f->whole_mount = true;
+    if (discards_has(i)) /* An earlier sync may have reported it. */
+        f->error = 0;
     s->pending++;
     (void)tc_fsync(c, f, file_synced, s);
     tc_release(c, f); /* The fsync call holds its own reference. */
@@ -243,7 +252,9 @@ static void sync_tick(struct tc_call *call)
     struct lost_lease *kept, *next;
     struct inode *i, *tmp;
 
+    s->c = c;
     s->pending = 1;
+    s->status = discards_unsynced(c); /* All the calls that overlap fail. */
     call_wait(call, &s->asks);
     if (c->writeback) {
         struct tc_call *names = call_new(&c->calls, &names_kind, s);

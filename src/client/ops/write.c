@@ -10,6 +10,7 @@
  * A write waits while the buffer is full, starts to flush each chunk that it completes, and is recorded for a daemon that takes over. An
  * append gets its offset under the lease, and invalidates the kernel's page at the old end of the file.
  */
+#include "client/inodes/discards.h"
 #include "client/inodes/kernel_size.h"
 #include "client/ops/write_int.h"
 #include "client/writeback/writeback.h"
@@ -547,6 +548,7 @@ static void mapped_written(void *arg, int status, size_t len TC_UNUSED, uint64_t
         DL_FOREACH(i->files, f)
         file_fails(f, status, false);
         i->unheard = status;
+        discards_add(i, status);
         outside_discard(i->c, i, off, UINT64_MAX);
     }
     i->c->mapped--;

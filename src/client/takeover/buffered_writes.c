@@ -13,6 +13,7 @@
  * files. The next process applies the grants and truncations from replies that its predecessor did not handle, and verifies each lease with
  * the leader before using it.
  */
+#include "client/inodes/discards.h"
 #include "client/takeover/takeover_internal.h"
 
 #include <stdatomic.h>
@@ -379,6 +380,7 @@ static void lease_restore(struct tc_client *c, struct lease_record *l)
     if (l->incomplete) {
         LOG_ERR("client", "some buffered writes were lost when the previous daemon exited; the application gets an error",
                 "ino=%lu", (unsigned long)l->ino);
+        discards_add(i, -TC_E_IO);
         files_error(i, -TC_E_IO, false);
     }
 }

@@ -16,6 +16,7 @@
  */
 #include <sys/stat.h>
 
+#include "client/inodes/discards.h"
 #include "client/inodes/kernel_size.h"
 #include "client/ops/ops.h"
 #include "client/takeover/takeover_internal.h"
@@ -269,6 +270,7 @@ void takeover_begin(struct tc_client *c)
     if (!c->link.keep)
         return;
     files_restore(c);
+    discards_restore(c);
     takeover_restore_writes(c);
     writeback_restore(c);
     locks_restore(c); /* This comes last, so that the data that a lock protects is flushed before the lock is released. */

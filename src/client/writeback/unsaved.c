@@ -7,6 +7,7 @@
 
 #include <stdio.h>
 
+#include "client/inodes/discards.h"
 #include "client/writeback/writeback_internal.h"
 #include "common/base/log.h"
 
@@ -92,4 +93,14 @@ struct unsaved unsaved_report(struct tc_client *c)
 uint64_t unsaved_discarded(const struct tc_client *c)
 {
     return c->stats.errors;
+}
+
+uint64_t unsaved_untold(const struct tc_client *c)
+{
+    return discards_count(c);
+}
+
+bool unsaved_has_untold_loss(const struct tc_client *c)
+{
+    return discards_count(c) > 0 || (c->writeback && c->writeback->lost.unreported);
 }

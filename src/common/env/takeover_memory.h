@@ -44,6 +44,7 @@ enum takeover_mem_kind {
     RECORD_FENCED = 1u << 15,     /* added to the record of the session once the client may change nothing any more */
     RECORD_LOSS = 1u << 16,       /* a loss of metadata operations that no application has been told of */
     RECORD_CACHING = 1u << 17,    /* the end of the session's caching window */
+    RECORD_DISCARD = 1u << 18,    /* a discard of written data that no application has been told of */
 };
 
 /*
