@@ -2,24 +2,24 @@
 /*
  * Model: daemons that register with an empty directory and the ID of a storage node (PROTOCOL 6.1).
  *
- * Four daemons want one ID. Two are at the node's address, one on a new disk and one on the system disk, and two are elsewhere. Each of
- * their requests may arrive at any time, or never. The node may fall silent, return and be removed. The leader judges by its applied
- * state while entries are in flight, and a new leader knows nothing of the waiting daemons or of approvals. An operator may run `tercet
- * node replace` at any time, with or without an address and --allow-system-disk.
+ * Four daemons want one ID. Two are at the node's address: one on a new disk, and one in the bare mount point, on the system disk or on a
+ * partition. Two are elsewhere. Each of their requests may arrive at any time, or never. The node may fall silent, return and be removed.
+ * The leader judges by its applied state while entries are in flight, and a new leader knows nothing of the waiting daemons or of
+ * approvals. An operator may run `tercet node replace` at any time, with or without an address and --allow-system-disk.
  *
- * Checked: a daemon takes the place of a node at another address, or moves a present or removed node to the system disk, only if an
- * operator has confirmed that for this daemon. A confirmation is for the node as it was then, so it ends when that is heard again. A node
- * that is up is never replaced.
+ * Checked: a daemon takes the place of a node at another address, or moves a present or removed node to the system disk or the partition,
+ * only if an operator has confirmed that for this daemon. A confirmation is for the node as it was then, so it ends when that is heard
+ * again. A node that is up is never replaced.
  *
  * Abstracted: the groups can always do without the node, which lagging.c and replace.c check. A directory that has lost its place does
  * not return.
  */
 #include "model/steps.h"
 
-enum store { NEW_DISK, SYSTEM_DISK, STRANGER, SECOND_STRANGER, DAEMONS, ORIGINAL = DAEMONS, NOBODY };
+enum store { NEW_DISK, BARE, STRANGER, SECOND_STRANGER, DAEMONS, ORIGINAL = DAEMONS, NOBODY };
 enum address { HOME, ELSEWHERE, FURTHER_AWAY, NO_ADDRESS };
 enum { LOG_MAX = 2 };
-enum { ALIVE, ADDRESS, SYSTEM, ALLOWED, REMOVED, DURABLE, NAMED, SEVERAL, RETURNED, SAME_NODE, ONE_ENTRY };
+enum { ALIVE, ADDRESS, SYSTEM, ALLOWED, UNMOUNTED, REMOVED, DURABLE, NAMED, SEVERAL, RETURNED, SAME_NODE, ONE_ENTRY };
 enum { GOAL_AUTOMATIC, GOAL_MOVED, GOAL_REJOINED, GOAL_ID_REUSED, GOALS };
 
 static const struct model_rule rules[] = {
@@ -27,7 +27,8 @@ static const struct model_rule rules[] = {
     [ADDRESS] = {"address", "a daemon at another address waits for an operator"},
     [SYSTEM] = {"system-disk", "so does one on the system disk"},
     [ALLOWED] = {"allowed", "the command must allow the system disk"},
-    [REMOVED] = {"removed", "that daemon still waits after its node has been removed"},
+    [UNMOUNTED] = {"unmounted", "a daemon in a plain directory on a filesystem of another size waits too"},
+    [REMOVED] = {"removed", "both still wait after their node has been removed"},
     [DURABLE] = {"durable", "the removed node is remembered in the replicated state"},
     [NAMED] = {"named", "a command that names an address approves no other daemon"},
     [SEVERAL] = {"several", "one that names none does not choose among daemons at other addresses"},
@@ -38,6 +39,7 @@ static const struct model_rule rules[] = {
 
 struct state {
     uint8_t begun;
+    uint8_t partition;      /* The mount point is not on the root filesystem. */
     uint8_t holder, former; /* replicated: the store that has the ID, and the address of the last one that was removed */
     uint8_t used;           /* the daemons whose directory is no longer empty */
     uint8_t n_entries;
@@ -63,9 +65,14 @@ static bool is_elsewhere(const struct state *s, unsigned d)
     return s->holder != NOBODY && address_of(s->holder) != address_of(d);
 }
 
+static bool lacks_its_disk(const struct state *s, unsigned d)
+{
+    return d == BARE && (s->holder != NOBODY || s->former == HOME);
+}
+
 static bool moves_to_system_disk(const struct state *s, unsigned d)
 {
-    return d == SYSTEM_DISK && (s->holder != NOBODY || s->former == HOME);
+    return !s->partition && lacks_its_disk(s, d);
 }
 
 /* ---- registrations ---- */
@@ -81,9 +88,11 @@ static bool is_registering(const struct state *s, unsigned stores)
 
 static bool needs_approval(const struct state *s, unsigned d, unsigned off)
 {
+    const bool noticed = lacks_its_disk(s, d) && (s->partition ? ON(UNMOUNTED) : ON(SYSTEM));
+
     if (s->holder == NOBODY)
-        return moves_to_system_disk(s, d) && ON(REMOVED) && !s->forgotten;
-    return (is_elsewhere(s, d) && ON(ADDRESS)) || (moves_to_system_disk(s, d) && ON(SYSTEM));
+        return noticed && ON(REMOVED) && !s->forgotten;
+    return (is_elsewhere(s, d) && ON(ADDRESS)) || noticed;
 }
 
 static void propose(struct state *n, unsigned d)
@@ -114,12 +123,12 @@ static void check(const struct state *s, struct entry e, struct explorer *x)
 
     if (is_elsewhere(s, e.store) && !confirmed)
         model_violation(x, "daemon %u takes the place of a node at another address without a confirmation", e.store);
-    if (moves_to_system_disk(s, e.store) && !confirmed)
-        model_violation(x, "the node moves to the system disk without a confirmation");
+    if (lacks_its_disk(s, e.store) && !confirmed)
+        model_violation(x, "the node moves to the filesystem below its mount point without a confirmation");
     if (s->holder == ORIGINAL)
         model_goal(x, e.approved ? GOAL_MOVED : GOAL_AUTOMATIC);
     if (s->holder == NOBODY)
-        model_goal(x, moves_to_system_disk(s, e.store) ? GOAL_REJOINED : GOAL_ID_REUSED);
+        model_goal(x, lacks_its_disk(s, e.store) ? GOAL_REJOINED : GOAL_ID_REUSED);
 }
 
 static void apply(struct state *n)
@@ -187,7 +196,9 @@ static void expand(const void *state, unsigned off, struct explorer *x)
     const struct state *s = state;
 
     if (!s->begun) {
-        STEP((n.begun = n.up = 1, n.holder = ORIGINAL, n.former = NO_ADDRESS), "the node is up");
+        for (unsigned partition = 0; partition < 2; partition++)
+            STEP((n.begun = n.up = 1, n.partition = partition, n.holder = ORIGINAL, n.former = NO_ADDRESS),
+                 "the node is up, and its mount point is on %s", partition ? "a partition" : "the system disk");
         return;
     }
     for (unsigned d = 0; d < DAEMONS; d++) {

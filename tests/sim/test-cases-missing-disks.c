@@ -123,6 +123,9 @@ static bool one_unmounted(struct scene *s, const uint64_t off[RULE_LAYERS])
     }
     cluster_say(s->c, s->c->stores[0].id, STORE_REPLACE);
     scene_run(s, 1000);
+    if (cluster_store_of(s->c, s->c->stores[0].id) != before) /* A disk may have been mounted just before the command. */
+        return true;
+    scene_run(s, 2000);
     if (cluster_store_of(s->c, s->c->stores[0].id) == before || !cluster_run(s->c, sim_now(s->c->s) + 60 * NS_PER_S, cluster_placed))
         return true;
     store_kill(&s->c->stores[1]);

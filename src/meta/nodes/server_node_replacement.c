@@ -9,12 +9,12 @@
  * - Automatically, if no data can be lost and no rebuild is wasted. Every placement group must have a quorum of complete replicas without
  *   the old node, and a rebuild must be due or already done. The directory must also be a mount point, or be on a disk of the old size.
  *   Somebody who empties a directory does so on purpose, whereas an unused mount point lies on a different disk.
- * - At once, if the old node was drained.
+ * - At once, if the old node was drained and its disk does not seem to be missing.
  * - On an operator's command (`tercet node replace`), if every group has a quorum without the old node.
  *
  * A newcomer at another address always needs that command, because it may have the number by mistake. So does one on the root filesystem
- * in place of a node that had a disk of its own, and the command must then allow the system disk. That still holds after
- * the node has been removed or abandoned, when its daemon would otherwise join as a new node.
+ * in place of a node that had a disk of its own, and the command must then allow the system disk. A daemon whose disk seems to be missing
+ * still needs the command after its node has been removed or abandoned, when it would otherwise join as a new node.
  *
  * Replacements are accepted one at a time, and not while an entry of the planner is in flight, so that each is judged by the groups as the
  * previous entry left them.
@@ -37,6 +37,7 @@
 #define NEWCOMERS_MAX 64u
 #define GONE_NS (5 * NS_PER_S)     /* A newcomer retries several times a second. */
 #define LOOK_NS (500 * NS_PER_MS)  /* between two evaluations of a newcomer, because each scans all groups */
+#define NOTICE_NS (2 * NS_PER_S)   /* for a newcomer to notice that a disk has been mounted over its directory */
 #define SAVE_NS (8 * NS_PER_S)      /* for the other nodes to save a map, or to report that their disks have failed */
 #define TEXT_MAX 1024
 #define GONE "this data directory belongs to a storage node that was removed or replaced"
@@ -50,7 +51,8 @@ struct newcomer {
     bool duplicate; /* The old node is running. */
     bool removed;   /* The old node has been removed or abandoned. */
     bool elsewhere, system_disk; /* It differs from the old node in its address, and in being on the root filesystem. */
-    uint64_t since, asked_at, looked_at;
+    bool unmounted;              /* Its directory looks like a mount point without its disk. */
+    uint64_t since, asked_at, looked_at, granted_at;
     uint64_t epoch; /* of the map whose saving tests the other disks; 0: not proposed yet */
     uint64_t held, groups, lacking; /* the old node's bytes, its groups, and those of them that lack a quorum without it */
     uint64_t blocked;               /* the groups that lack one even if incomplete replicas count, so that no operator can approve it */
@@ -193,6 +195,12 @@ static bool moves_to_system_disk(struct meta_server *s, const struct fsm_store *
     return req->system_disk && !req->corrupt && req->capacity != old->capacity && !(h && (h->flags & STORE_SYSTEM_DISK));
 }
 
+/* This may also be a subdirectory of a new disk, so an operator's command needs no option to accept it. */
+static bool seems_unmounted(const struct fsm_store *old, const struct store_register_req *req)
+{
+    return !req->mounted && req->capacity != old->capacity;
+}
+
 static void describe(struct meta_server *s, struct newcomer *c, const struct fsm_store *old, const struct store_register_req *req)
 {
     const struct meta_store *h = store_find_health(s, old->store);
@@ -201,25 +209,29 @@ static void describe(struct meta_server *s, struct newcomer *c, const struct fsm
     c->held = h ? h->used : 0;
     c->elsewhere = !is_text(old->endpoint, req->endpoint);
     c->system_disk = moves_to_system_disk(s, old, req);
+    c->unmounted = seems_unmounted(old, req);
+}
+
+/* The advice is to mount a disk and then to approve, so an approval may be meant for that disk rather than for the directory below it. */
+static bool may_be_covered(struct meta_server *s, const struct newcomer *c)
+{
+    return c->unmounted && env_now(s->env) - c->granted_at < NOTICE_NS;
 }
 
 /* Returns the reason why the newcomer has to wait (enum store_wait), or 0. */
-static uint32_t judge(struct meta_server *s, struct newcomer *c, const struct fsm_store *old,
-                      const struct store_register_req *req)
+static uint32_t judge(struct meta_server *s, struct newcomer *c, const struct fsm_store *old)
 {
     c->lacking = groups_lacking(s, old->store, !c->granted, c->since, &c->groups);
     c->blocked = c->lacking && !c->granted ? groups_lacking(s, old->store, false, c->since, NULL) : c->lacking;
     if (c->granted)
-        return c->blocked ? STORE_WAIT_COPIES : 0;
+        return c->blocked ? STORE_WAIT_COPIES : may_be_covered(s, c) ? STORE_WAIT_DISK : 0;
     if (c->elsewhere)
         return STORE_WAIT_ADDRESS;
     if (c->system_disk)
         return STORE_WAIT_SYSTEM_DISK;
-    if (!c->groups && old->admin == STORE_DRAIN)
-        return 0;
     if (c->lacking)
         return STORE_WAIT_COPIES;
-    if (!req->mounted && req->capacity != old->capacity)
+    if (c->unmounted)
         return STORE_WAIT_DISK;
     return !c->groups || placement_rebuilds(s, old) ? 0 : STORE_WAIT_REBUILD;
 }
@@ -251,8 +263,8 @@ static void what_text(const struct newcomer *c, char out[TEXT_MAX])
     else
         snprintf(held, sizeof(held), "%llu %s groups", (unsigned long long)c->groups, c->kinds);
     if (c->removed)
-        snprintf(out, TEXT_MAX, "storage node %u was removed, but its daemon (%s) is running with an empty data directory on the system "
-                 "disk, %s", c->node, c->endpoint, c->dir);
+        snprintf(out, TEXT_MAX, "storage node %u was removed, but its daemon (%s) is running with an empty data directory %s, %s", c->node,
+                 c->endpoint, c->system_disk ? "on the system disk" : "that is not a mount point", c->dir);
     else if (c->corrupt)
         snprintf(out, TEXT_MAX, "storage node %u cannot serve its %s, because the journal or the index in %s is corrupt or outdated; its "
                  "files are unchanged", c->node, held, c->dir);
@@ -277,12 +289,12 @@ static const char *first_check(const struct newcomer *c)
 static void cure_text(const struct newcomer *c, char out[TEXT_MAX])
 {
     const char *when = c->corrupt ? "Otherwise," : "If the disk is lost,";
-    char first[256] = "", meanwhile[256] = "";
+    char first[320] = "", meanwhile[256] = "";
 
     if (c->removed) {
         snprintf(out, TEXT_MAX, "on its host, run `systemctl disable --now tercet-storage@%u`, and delete its section from the "
-                 "configuration. To add it again, mount a new disk at %s instead, or run `tercet node replace %u --allow-system-disk`",
-                 c->node, c->dir, c->node);
+                 "configuration. To add it again, mount a new disk at %s instead, or run `tercet node replace %u%s`",
+                 c->node, c->dir, c->node, c->system_disk ? " --allow-system-disk" : "");
         return;
     }
     if (c->blocked) {
@@ -293,6 +305,9 @@ static void cure_text(const struct newcomer *c, char out[TEXT_MAX])
     }
     if (c->system_disk)
         snprintf(first, sizeof first, " mount a new one at %s, which is on the system disk now, and", c->dir);
+    else if (c->unmounted && !c->corrupt)
+        snprintf(first, sizeof first, " mount a new one at %s, which is now a plain directory on a filesystem of another size, and",
+                 c->dir);
     if (c->lacking)
         snprintf(meanwhile, sizeof meanwhile, " Keep the old disk: the other nodes of %llu %s groups are catching up, full or have corrupt "
                  "data, and may need it.", (unsigned long long)c->lacking, c->kinds);
@@ -332,14 +347,15 @@ static bool removed_node_waits(struct meta_server *s, const struct request *q)
     struct newcomer *c;
     uint32_t was;
 
-    if (!req->system_disk || !fsm_former_node(s->fsm, req->node, &former) || !is_text(former.endpoint, req->endpoint) ||
-        !moves_to_system_disk(s, &former, req))
+    if (req->corrupt || !fsm_former_node(s->fsm, req->node, &former) || !is_text(former.endpoint, req->endpoint) ||
+        !(moves_to_system_disk(s, &former, req) || seems_unmounted(&former, req)))
         return false;
     c = newcomer_ask(s, req, false);
     was = c->removed ? c->wait : 0;
-    c->removed = c->system_disk = true;
+    c->removed = true;
+    c->system_disk = moves_to_system_disk(s, &former, req);
     c->held = c->groups = c->lacking = 0;
-    c->wait = STORE_WAIT_SYSTEM_DISK;
+    c->wait = c->system_disk ? STORE_WAIT_SYSTEM_DISK : STORE_WAIT_DISK;
     if (!c->granted)
         keep_waiting(s, q, c, was);
     return !c->granted;
@@ -404,7 +420,7 @@ bool replacement_waits(struct meta_server *s, const struct request *q)
     was = c->wait;
     if (!c->wait || c->granted || now - c->looked_at >= LOOK_NS) {
         c->looked_at = now;
-        c->wait = judge(s, c, old, req);
+        c->wait = judge(s, c, old);
     }
     if (!c->wait) {
         if (entry_under_way(s)) {
@@ -552,6 +568,7 @@ int replacement_approve(struct meta_server *s, const struct node_admin_req *req)
         return -TC_E_QUORUM_LOST;
     LOG_INFO("meta", "an administrator approved the replacement of a storage node", "node=%u store=%016llx endpoint=%s", req->node,
              (unsigned long long)(old ? old->store : 0), c->endpoint);
+    c->granted_at = c->granted ? c->granted_at : env_now(s->env);
     c->granted = true;
     c->granted_for = old ? old->store : 0;
     return 0;

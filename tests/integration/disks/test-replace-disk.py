@@ -28,6 +28,17 @@ def chunks(disk):
     return sorted(name for _, _, names in os.walk(disk + '/data') for name in names if name != 'probe')
 
 
+def number_of(d, host):
+    number, = [n['node'] for n in d.status('m1')['stores'] if host.address + ':' in n['endpoint']]
+    return number
+
+
+def retire(d, name, number):
+    d.destroy(name)
+    d['m1'].sh('tercet node drain {0} && tercet node remove {0}'.format(number))
+    d.wait_healthy('m1')
+
+
 def bare_mount_point(d):
     """A directory of the root filesystem, which stands for what lies below a disk that is not mounted."""
     d.n_disks += 1
@@ -206,10 +217,51 @@ def removed_node(d):
 
 
 @suite.case
+def mount_point_on_a_partition(d):
+    """Below the disk lies /srv, which is not the root filesystem. A command may choose it without an option, but nothing else does."""
+    m1, host = d['m1'], d.add('m8', key=True)
+    host.sh('mount -o remount,size=400M /srv; tercet join m1 /srv/disk1')
+    number = number_of(d, host)
+
+    def lose_disk():
+        d.wait_healthy('m1')
+        host.sh('systemctl stop tercet-storage@{0}; umount -l /srv/disk1; rm -rf /srv/disk1/*; systemctl start tercet-storage@{0}'
+                .format(number))
+
+    def is_up_with(megabytes):
+        return (n := node(d, number)) and n['state'] == 'up' and n['capacity'] == megabytes << 20
+
+    def follow(advice):
+        advice.says('mount a new one at /srv/disk1')
+        host.mount_disk()
+        advice.run()
+    lose_disk()
+    cures('node_empty', m1, follow)
+    assert is_up_with(256)
+
+    lose_disk()
+    cures('node_empty', m1)
+    assert is_up_with(400)
+    host.sh('systemctl stop tercet-storage@%d' % number)
+    host.mount_disk()
+    host.sh('tercet node replace %d /srv/disk1' % number)
+
+    m1.sh('tercet node drain %d' % number)
+    lose_disk()
+    reported('node_empty', m1, number)
+    m1.sh('tercet node remove %d' % number)
+    await_status('the daemon of the removed node', lambda: any('was removed' in p['what'] for p in problems(m1, 'node_empty')), m1)
+    assert not node(d, number)
+    advice = cures('node_empty', m1, lambda advice: advice.run('tercet node replace'))
+    assert 'mount a new disk at /srv/disk1' in advice.text and '--allow-system-disk' not in advice.text and is_up_with(400)
+    retire(d, 'm8', number)
+
+
+@suite.case
 def joins_under_a_removed_id(d):
     m6 = d.add('m6', key=True)
     m6.sh('tercet join m1 /srv/disk1')
-    number, = [n['node'] for n in d.status('m1')['stores'] if m6.address in n['endpoint']]
+    number = number_of(d, m6)
     m6.sh('tercet leave')
     m6.mount_disk(bare_mount_point(d))
     m6.take_key(d.key)
@@ -257,8 +309,8 @@ def main():
             skip('the temporary directory is not on the root filesystem', machine=True)
         d.make_files()
         d.wait_healthy('m1')
-        for case in suite.chosen(wrong_directories, healthy_node, dead_disk, unmounted_disk, system_disk, duplicate, removed_node,
-                                 joins_under_a_removed_id, ordinary_user):
+        for case in suite.chosen(wrong_directories, healthy_node, dead_disk, unmounted_disk, system_disk,
+                                 mount_point_on_a_partition, duplicate, removed_node, joins_under_a_removed_id, ordinary_user):
             case(d)
             print('ok:', case.__name__, flush=True)
     abandoned_nodes()
