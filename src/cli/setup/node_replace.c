@@ -8,11 +8,15 @@
  * the node returns to the old path.
  */
 #include <inttypes.h>
+#include <signal.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "admin/leader.h"
 #include "admin/node_admin.h"
+#include "admin/status_documents.h"
 #include "cli/setup/setup.h"
 #include "common/base/text.h"
 #include "common/base/units.h"
@@ -23,6 +27,7 @@
 #define UNCHANGED "; nothing was changed"
 #define AWAIT_NS (60 * NS_PER_S)
 #define PATIENCE_NS (10 * NS_PER_S) /* for the leader to hear the other nodes, before its refusal is final */
+#define OLD_DISK_NS (10 * NS_PER_S) /* for a disk that has to spin up */
 #define PROBE_MS 2000
 #define POLL_MS 200
 
@@ -170,22 +175,55 @@ static int approve(struct swap *w)
     return 0;
 }
 
+/* A read of a dead disk may never return, and a thread that waits for one would keep this process from exiting, so a child reads it. */
+static bool old_disk_is_readable(const struct swap *w, const struct status_node *old)
+{
+    const uint64_t until = env_now(w->s->env) + OLD_DISK_NS;
+    const pid_t pid = fork();
+    pid_t ended = 0;
+    int how = 0;
+
+    if (pid == 0) {
+        struct identity id;
+
+        (void)close_range(0, ~0U, 0);
+        _exit(identity_peek(vfs_posix(), w->node->data, &id) == 0 && id.store == old->store ? 0 : 1);
+    }
+    while (pid > 0 && (ended = waitpid(pid, &how, WNOHANG)) == 0) {
+        if (env_now(w->s->env) > until || fiber_sleep_ms(w->s->f, POLL_MS) < 0) {
+            (void)kill(pid, SIGKILL);
+            break;
+        }
+    }
+    return ended > 0 && WIFEXITED(how) && WEXITSTATUS(how) == 0;
+}
+
 /* A smaller disk is better than a dead one, but no reason to give up a disk that works. */
 static int check_size(const struct swap *w, const struct status_node *old)
 {
     struct statvfs fs;
-    uint64_t room;
+    uint64_t size, room;
     char has[16], needs[16];
+    const char *what;
 
-    if (old->state != NODE_UP || node_has_flag(old, NODE_DISK_ERROR) || statvfs(w->dir, &fs) < 0)
+    if (statvfs(w->dir, &fs) < 0)
         return 0;
+    size = (uint64_t)fs.f_blocks * fs.f_frsize;
     room = (uint64_t)fs.f_bavail * fs.f_frsize;
-    room -= MIN(room, store_tight_below((uint64_t)fs.f_blocks * fs.f_frsize));
+    room -= MIN(room, store_tight_below(size));
+    if (!node_has_reported(old) && size < old->capacity) /* This leader has never heard how much the node holds. */
+        cli_note(w->s->cli, "warning: %s has a size of %s, and the old disk had %s, so the data may not fit", cli_quote(w->dir),
+                 format_bytes(size, has), format_bytes(old->capacity, needs));
     if (room >= old->used)
         return 0;
-    return cli_fail(w->s->cli, FAIL_NO_SPACE, "%s has room for %s, but storage node %" PRIu32 " holds %s" UNCHANGED ". Use a larger disk, "
-                    "or add this one with `tercet join` and run `tercet node drain %" PRIu32 "`", cli_quote(w->dir),
-                    format_bytes(room, has), w->node->id, format_bytes(old->used, needs), w->node->id);
+    what = cli_keep(tc_asprintf("%s has room for %s, but storage node %" PRIu32 " holds %s", cli_quote(w->dir), format_bytes(room, has),
+                                w->node->id, format_bytes(old->used, needs)));
+    if (!node_has_flag(old, NODE_DISK_ERROR) && (old->state == NODE_UP || (w->moves && old_disk_is_readable(w, old))))
+        return cli_fail(w->s->cli, FAIL_NO_SPACE, "%s" UNCHANGED ". Use a larger disk, or add this one with `tercet join` and run `tercet "
+                        "node drain %" PRIu32 "`%s", what, w->node->id,
+                        old->state == NODE_UP ? "" : ". If the old disk has failed, unmount it and run this command again");
+    cli_note(w->s->cli, "warning: %s, so the rebuild may not complete until you add a disk with `tercet join`", what);
+    return 0;
 }
 
 static int run(struct swap *w)

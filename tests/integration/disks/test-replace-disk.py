@@ -118,6 +118,25 @@ def healthy_node(d):
 
 
 @suite.case
+def stopped_node(d):
+    """A disk that is too small is refused while the old one is intact, and accepted with a warning once that is gone."""
+    host = d.add('m9', key=True)
+    host.sh('tercet join m1 /srv/disk1')
+    number = number_of(d, host)
+    wait_until('its data', lambda: node(d, number)['used'] > 256 << 10)
+    d.wait_healthy('m1')
+    host.sh('systemctl stop tercet-storage@%d' % number)
+    reported('node_down', host, number)
+    host.mount_disk(d.new_disk('256K'), '/srv/disk2')
+    refuses(d, host, '%d /srv/disk2' % number, 'no_space', 'If the old disk has failed, unmount it')
+    host.sh('umount -l /srv/disk1')
+    host.sh('tercet node replace %d /srv/disk2 >/run/said 2>&1 &' % number)  # The rebuild cannot complete.
+    wait_until('the new path', lambda: data_dir(host, number) == '/srv/disk2', 60)
+    assert 'warning: /srv/disk2 has room for' in host.sh('cat /run/said')
+    retire(d, 'm9', number)
+
+
+@suite.case
 def dead_disk(d):
     """The node has exited. Its new disk has the same path, and is refused for as long as the old one is needed."""
     m2, old, at = d['m2'], node(d, 2), data_dir(d['m2'], 2)
@@ -309,7 +328,7 @@ def main():
             skip('the temporary directory is not on the root filesystem', machine=True)
         d.make_files()
         d.wait_healthy('m1')
-        for case in suite.chosen(wrong_directories, healthy_node, dead_disk, unmounted_disk, system_disk,
+        for case in suite.chosen(wrong_directories, healthy_node, dead_disk, unmounted_disk, system_disk, stopped_node,
                                  mount_point_on_a_partition, duplicate, removed_node, joins_under_a_removed_id, ordinary_user):
             case(d)
             print('ok:', case.__name__, flush=True)
