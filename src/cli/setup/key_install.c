@@ -209,6 +209,20 @@ static void format(const struct install *i, char out[KEYFILE_TEXT_MAX])
     sodium_memzero(value, sizeof value);
 }
 
+/* A rotation keeps a secret at every step, so this is either the replacement of a compromised key or the key of another cluster. */
+static bool cuts_server_off(const struct install *i)
+{
+    if (!i->for_daemons || !i->old_key.n || !i->old_key.lines[0].server)
+        return false;
+    for (const struct keyfile_line *old = i->old_key.lines; old < i->old_key.lines + i->old_key.n; old++) {
+        for (const struct keyfile_line *new = i->key.lines; new < i->key.lines + i->key.n; new++) {
+            if (sodium_memcmp(old->value, new->value, ENV_KEY_BYTES) == 0)
+                return false;
+        }
+    }
+    return true;
+}
+
 static int install(struct install *i)
 {
     char text[KEYFILE_TEXT_MAX];
@@ -235,6 +249,9 @@ static int install(struct install *i)
     sodium_memzero(text, sizeof text);
     if (status == 0)
         printf("Installed %s as %s.\n", describe(&i->key), cli_quote(i->path));
+    if (status == 0 && cuts_server_off(i))
+        cli_note(i->cli, "warning: the new key shares no secret with the previous one, so this server now works only with servers that "
+                 "have the new key. Check the result with `tercet status`");
     return status;
 }
 
