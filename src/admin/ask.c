@@ -88,7 +88,9 @@ void rpc_ask(struct fiber *f, const char *const *endpoints, unsigned n, const st
         a = rpc_batch_next(batch, 0);
     fiber_release(f, mark);
     for (unsigned i = 0; i < n; i++) {
-        if (answers[i].status == -TC_E_PERM) /* Servers do not check users, so this is about the key. */
+        if (req->tell_key_refusal && links[i] && !answers[i].frame && os_port_key_refused(links[i]->port))
+            answers[i].status = -TC_E_PERM;
+        else if (answers[i].status == -TC_E_PERM) /* Servers do not check users, so this is about the key. */
             own_key_refused(NULL);
         link_release(req->pool, links[i], answers[i].status);
     }

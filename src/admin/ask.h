@@ -31,6 +31,7 @@ struct rpc_request {
     const uint64_t *stores;               /* the storage node that is meant at each endpoint; 0 or NULL: whichever listens */
     bool (*enough)(struct rpc_answer *a); /* If this accepts a successful answer, the outstanding ones end with DEADLINE. */
     bool once;                            /* No second copy is sent at the timeout to tell UNREACHABLE from DEADLINE. */
+    bool tell_key_refusal;                /* A server that refuses the key in the handshake gets PERM, without a frame. */
     struct rpc_pool *pool;                /* Without one, the request has links of its own. */
 };
 

@@ -274,7 +274,7 @@ enum { ROUNDS = 3 }; /* rounds that may discover more servers; one further round
 static void status_round(struct fiber *f, struct tool_members *m, uint64_t timeout_ms, bool all, struct tool_status *s)
 {
     const struct rpc_request req = {.type = MSG_STATUS, .body = &(struct status_req){.what = m->what}, .timeout_ms = timeout_ms,
-                                    .enough = all ? NULL : leads};
+                                    .enough = all ? NULL : leads, .tell_key_refusal = all};
     const unsigned from = s->n;
 
     s->n = m->n;

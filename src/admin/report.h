@@ -83,7 +83,7 @@ const struct status_member *report_leader_says(const struct report *r, unsigned 
 uint32_t report_unreachable_leader(const struct report *r);
 /* Whether server @i does not respond to this host, although other servers are in contact with it. */
 bool report_only_unreachable(const struct report *r, unsigned i);
-/* Whether no server responds, and one has refused this host's key. */
+/* Whether this host's key is to blame: a server has refused it and none responds, or most have refused it and no leader responds. */
 bool report_refused(const struct report *r);
 
 /* ---- report_storage.c, report_space.c, report_clocks.c ---- */

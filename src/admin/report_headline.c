@@ -5,7 +5,6 @@
  * verdict and the fault tolerance to JSON documents. It runs no checks and prints nothing.
  */
 #include "admin/report.h"
-#include "common/auth/own_key.h"
 
 #define ALL_DATA "All data"
 
@@ -13,7 +12,7 @@ static char *without_leader(const struct report *r)
 {
     unsigned answers = tool_status_answers(&r->s), formatted = tool_status_formatted(&r->s);
 
-    if (!answers && (own_key_refusal() || tool_status_refused(&r->s)))
+    if (report_refused(r) || (!answers && tool_status_refused(&r->s)))
         return tc_strdup("Data availability is unknown: this host is not authorized to query the cluster");
     if (!answers)
         return tc_strdup("Data is unavailable from this host: no metadata server responds");

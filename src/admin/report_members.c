@@ -51,9 +51,18 @@ bool report_only_unreachable(const struct report *r, unsigned i)
     return !r->s.servers[i].present && id && (said ? tolerance_server_heard(r->leader, said) : id == report_unreachable_leader(r));
 }
 
+static bool refuses_key(const struct report *r, unsigned i)
+{
+    return !r->s.answers[i].frame && r->s.answers[i].status == -TC_E_PERM;
+}
+
 bool report_refused(const struct report *r)
 {
-    return tool_status_answers(&r->s) == 0 && own_key_refusal();
+    unsigned refusals = 0;
+
+    for (unsigned i = 0; i < r->s.n; i++)
+        refusals += refuses_key(r, i);
+    return own_key_refusal() && (tool_status_answers(&r->s) == 0 || (!r->leader->present && 2 * refusals > r->s.n));
 }
 
 /* ---- one server ---- */
@@ -87,6 +96,23 @@ static void check_answer(struct report *r, const struct meta_status *d, uint32_t
                     endpoint);
 }
 
+#define UNLESS_NEW_KEY "If you are replacing the cluster key, install the new one on the servers that still have the old one instead"
+
+/* Only a leader that accepts this host's key shows that it is the cluster's. The server also counts as down, for programs that watch. */
+static void report_other_key(struct report *r, uint32_t id, const char *who, const char *endpoint)
+{
+    char buffer[HOST_MAX_BYTES];
+    const char *host = report_host(endpoint, buffer);
+
+    if (r->leader->present)
+        problem_add(r, PROBLEM_SERVER_KEY_FILE, id, "%s (%s) refuses the key that the other servers accept", who, endpoint)->cure =
+            report_text(r, "on %s, run `ssh HOST cat /etc/tercet/key | tercet key install --replace`, unless that host was locked out on "
+                        "purpose or now belongs to another cluster. " UNLESS_NEW_KEY, host);
+    problem_add(r, PROBLEM_SERVER_DOWN, id, "%s (%s) is down: it has a different cluster key", who, endpoint)->cure =
+        report_text(r, "find out whether %s or the servers that respond have the right cluster key, and install that on the others with "
+                    "`tercet key install --replace`", host);
+}
+
 static void check_silent(struct report *r, unsigned i, uint32_t id, const char *endpoint)
 {
     const char *who = id ? report_text(r, "metadata server %u", id) : "a metadata server", *why, *no_host = report_no_host(i, &why);
@@ -103,10 +129,16 @@ static void check_silent(struct report *r, unsigned i, uint32_t id, const char *
                         r->leader->present ? "%s (%s) responds to the leader, but does not respond to this host: %s"
                                            : "this host cannot reach the leader, %s (%s), so filesystem operations on this host are "
                                              "blocked: %s",
-                        who, endpoint, tc_strerror(a->status));
+                        who, endpoint, refuses_key(r, i) ? "it refuses this host's key" : tc_strerror(a->status));
         /* The others may have answered in the moment after it failed, so the suggested action allows for that. */
         p->cure = report_text(r, "check the network and firewall between this host and %s. If that server has only just stopped, run this "
                               "command again", endpoint);
+        if (refuses_key(r, i))
+            p->cure = report_text(r, "check that %s leads to that server from this host, and that its key file is the same as on the other "
+                                  "servers", endpoint);
+    } else if (refuses_key(r, i)) {
+        report_other_key(r, id, who, endpoint);
+        return;
     } else {
         p = problem_add(r, PROBLEM_SERVER_DOWN, id, "%s (%s) is down: %s", who, endpoint, tc_strerror(a->status));
         p->cure = id ? report_look_at(r, "tercet-meta", id, endpoint)
@@ -295,19 +327,24 @@ static void check_alone(struct report *r, unsigned voters)
         problem_add(r, PROBLEM_TOO_FEW_SERVERS, 0, "there are only two metadata servers: if either fails, the filesystem is unavailable");
 }
 
-/* A server that refuses this host's key says nothing else, so the advice can only name the first. */
+/* A server that refuses this host's key says nothing else, so the advice can only name the first that does not respond. */
 static void report_refusal(struct report *r)
 {
     const char *path = own_key_path(), *usual = status_keep(&r->pool, own_key_default_path(CONFIG_PATH_DEFAULT));
     const char *install = "tercet key install --replace", *ssh;
     char host[HOST_MAX_BYTES];
+    unsigned first = 0;
 
-    ssh = report_quote(r, report_host(r->m.endpoints[0], host));
+    while (first + 1 < r->s.n && r->s.servers[first].present)
+        first++;
+    ssh = report_quote(r, report_host(r->m.endpoints[first], host));
     if (*path && strcmp(path, usual) != 0)
         install = report_text(r, "%s --key=%s", install, report_quote(r, path));
     problem_add(r, PROBLEM_AUTH_FAILED, 0, "authentication failed: %s", own_key_refusal())->cure =
         report_text(r, "on a client, run `ssh %s tercet key add $(hostname -s) | %s`, or `ssh %s tercet key renew $(hostname -s) | %s` if "
-                    "that key exists. On a server, install the cluster key from another server instead", ssh, install, ssh, install);
+                    "that key exists. On a server, %s", ssh, install, ssh, install,
+                    tool_status_answers(&r->s) ? report_text(r, "run `ssh %s cat /etc/tercet/key | %s`. " UNLESS_NEW_KEY, ssh, install)
+                                               : "install the cluster key from another server instead");
 }
 
 void report_members(struct report *r)
@@ -320,6 +357,8 @@ void report_members(struct report *r)
         report_refusal(r);
         return;
     }
+    if (r->leader->present)
+        own_key_refused(""); /* The leader has accepted the key, so the command must not blame it for another server's refusal. */
     for (unsigned i = 0; i < r->s.n; i++) {
         const struct meta_status *d = &r->s.servers[i];
         uint32_t id = report_member_id(r, i);

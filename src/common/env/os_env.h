@@ -66,6 +66,8 @@ void os_env_look_key(struct env *e);
 void os_env_hold_nothing(struct env *e);
 /* The same of one port, before anything is sent. Does nothing in another kind of env. */
 void os_port_hold_nothing(struct net_port *port);
+/* Whether the peer of this connected port has a different key, as the last handshake showed. False in another kind of env. */
+bool os_port_key_refused(struct net_port *port);
 
 /* Call @fn when poll reports @events on @fd (level-triggered, once a turn). One entry per fd. */
 void os_env_add_fd(struct env *e, int fd, short events, void (*fn)(void *arg, short revents), void *arg);

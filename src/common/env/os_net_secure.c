@@ -80,6 +80,7 @@ struct secure_port {
     struct os_link now, next;
     bool plain;
     bool holds_nothing;
+    bool key_refused;   /* The last handshake failed because the peer has a different key. */
     uint64_t asked_at;  /* first HELLO without an answer; 0: none */
     uint64_t not_until; /* After a refusal, no HELLO is sent before this time. */
     uint64_t unsent_at; /* when a HELLO last found no connection */
@@ -190,6 +191,7 @@ static void not_taken(struct secure_port *p, enum link_why why)
 
     link_free(&p->next);
     p->asked_at = 0;
+    p->key_refused = why == WHY_WRONG_KEY;
     if (why == WHY_WRONG_KEY)
         os_net_doubt(p->raw);
     if (why == WHY_OLDER)
@@ -215,6 +217,11 @@ static void not_taken(struct secure_port *p, enum link_why why)
         p->not_until = now_of(p) + NOT_LET_IN_NS;
         try_at(p, p->not_until);
     }
+}
+
+bool os_port_key_refused(struct net_port *port)
+{
+    return port->env->ops->connect == os_secure_connect && port_of(port)->key_refused;
 }
 
 static void on_try(struct env_timer *t)
@@ -262,7 +269,7 @@ static void link_ready(struct secure_port *p)
     link_free(&p->now);
     p->now = p->next;
     p->next = (struct os_link){0};
-    p->plain = false;
+    p->plain = p->key_refused = false;
     p->asked_at = 0;
     env_timer_cancel(p->base.env, &p->timer);
     if (p->now.version == p->keys->version && !own_key()->lines[0].server)

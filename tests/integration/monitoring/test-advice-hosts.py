@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Causes problems with keys, names, addresses and notifications on separate hosts, and follows the suggested action of each."""
 import suite
-from advice import await_status, cures, problems
+from advice import await_status, cures, problems, reported
 from cluster import wait_until
 from drill import MOUNT, Drill
 
@@ -51,6 +51,23 @@ def overwritten_key(d):
     m4.sh('systemctl restart tercet-storage@4; tercet leave')
     m1.sh('tercet key revoke m2')
     d.destroy('m4')
+
+
+@suite.case
+def key_of_another_cluster(d):
+    """Whichever host is asked, the advice restores the key of the majority, and the good key file is not blamed."""
+    m1, m2 = d['m1'], d['m2']
+    assert 'shares no secret' in m2.sh('tercet key new --key=/run/other >/dev/null; tercet key install --replace </run/other')
+    await_status('both daemons', lambda: problems(m1, 'server_key_file', 2) and problems(m1, 'node_down', 2), m1)
+
+    def follow(advice):
+        assert 'refuses the key that the other servers accept' in advice.what
+        assert 'is not accepted' not in m1.sh('tercet status', 1)
+        there = reported('auth_failed', m2)
+        assert 'not authorized' in m2.sh('tercet status', 1) and there.commands[-1] == advice.commands[0], (there.text, advice.text)
+        advice.run(on=m2)
+    cures('server_key_file', m1, follow, 2)
+    assert m2.sh('cat ' + KEY) == d.key
 
 
 @suite.case
@@ -158,8 +175,8 @@ class Hosts(Drill):
 
 def main():
     with Hosts(settings='pg_count = 32\nrebuild_after_ms = 3600000') as d:
-        for case in suite.chosen(client_without_access, overwritten_key, rotation, firewall, host_names, another_cluster, notifications,
-                                 same_address):
+        for case in suite.chosen(client_without_access, overwritten_key, key_of_another_cluster, rotation, firewall, host_names,
+                                 another_cluster, notifications, same_address):
             d.wait_healthy('m1')
             case(d)
 
