@@ -475,6 +475,11 @@ START_TEST(snapshots_that_free_nothing_survive_a_failed_write)
         written++;
     ck_assert_int_eq(t.s.status, -TC_E_NOSPC);
     ck_assert_uint_ge(snapshots(&t), 17 - 4);
+    ck_assert_int_eq(perform(&t, delete_file, 100 + written - 3, 4), 0); /* The job cleans up, and tries again. */
+    ck_assert_int_eq(perform(&t, drop_file, 100 + written - 3, 4), 0);
+    scene_run(&t.s, 3000);
+    ck_assert_int_eq(perform(&t, write_file, 1000, 100), -TC_E_NOSPC);
+    ck_assert_uint_ge(snapshots(&t), 17 - 4 - 1); /* One may go each minute. */
 }
 END_TEST
 

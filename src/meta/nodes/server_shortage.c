@@ -230,6 +230,14 @@ static bool is_expiring(struct meta_server *s, const struct meta_store *h)
            MAX(h->gc_done + 1, first) <= MIN(s->lead->shortage.expired_trims, last);
 }
 
+/* Writes take freed space at once, so any change counts. A later one, such as the truncation by a job that retries, does not. */
+void shortage_note_used(struct meta_server *s, struct meta_store *h, uint64_t used)
+{
+    h->trimming_at = is_expiring(s, h) ? env_now(s->env) : h->trimming_at;
+    if (h->trimming_at && env_now(s->env) - h->trimming_at < EXPIRING_NS)
+        h->used_moved += MAX(used, h->used) - MIN(used, h->used);
+}
+
 void shortage_beat(struct meta_server *s, struct meta_store *h, const struct store_beat_req *req, struct store_beat_res *res)
 {
     h->debt = MIN(req->debt, req->capacity);

@@ -22,6 +22,8 @@ bool shortage_expiry_has_helped(struct meta_server *s);
 /* Call the first when a snapshot expires early, and the second until it has been swept. Needs and refused writes wait for its trims. */
 void shortage_begin_expiry(struct meta_server *s);
 void shortage_note_expiry(struct meta_server *s);
+/* Call this before the @used bytes of a heartbeat are stored in @h. */
+void shortage_note_used(struct meta_server *s, struct meta_store *h, uint64_t used);
 /* Whether a user's operation has just been refused because the metadata servers' disks are full. */
 bool shortage_refuses_metadata(const struct meta_server *s);
 /* False for a node that only storage classes use. Users' writes do not need its space, however full it is. */

@@ -310,6 +310,7 @@ struct meta_store {
     uint64_t needs_after; /* 1 + the last trim that was pending when users came to need space on it; 0: they need none */
     uint64_t size_before, size_before_at; /* its used plus free bytes before snapshots expired early */
     uint64_t used_moved;                  /* by how much its used bytes have changed since a snapshot last expired early */
+    uint64_t trimming_at;                 /* when it was last seen working on such an expiry */
     bool was_full; /* it is full, or has not caught up since */
     uint64_t room; /* its free space, or less if its fast device will fill up first */
     uint64_t weight, weighed_at; /* the usable size that the planner works with */

@@ -301,7 +301,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     h->capacity = req->capacity;
     h->free = req->free;
     h->room = req->fast_room ? MIN(req->free, req->fast_room) : req->free;
-    h->used_moved += MAX(req->used, h->used) - MIN(req->used, h->used); /* Writes take freed space at once. */
+    shortage_note_used(s, h, req->used);
     h->used = req->used;
     h->fragment_bytes = MIN(req->fragment_bytes, req->used);
     h->chunks = req->chunks;
