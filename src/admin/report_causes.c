@@ -202,7 +202,8 @@ static const struct status_problem *cause_of_fill(const struct search *s, const 
     const struct status_node *n = growth->disks.n == 1 ? status_find_node(s->r->leader, growth->disks.items[0].beside) : NULL;
 
     if (!p->subject.name && s->r->class_fills_cluster)
-        return find(s, p, CODES(PROBLEM_CLUSTER_FULL), &(struct status_subject){.kind = SUBJECT_CLUSTER, .name = s->r->class_fills_cluster});
+        return find(s, p, CODES(PROBLEM_CLUSTER_FULL),
+                    &(struct status_subject){.kind = SUBJECT_CLUSTER, .name = s->r->class_fills_cluster});
     if (!n || !n->crowded || p->subject.name) /* That is the name of a storage class. */
         return NULL;
     return find(s, p, CODES(PROBLEM_NODE_FULL, PROBLEM_NODE_NEARLY_FULL), &(struct status_subject){.kind = SUBJECT_STORAGE, .id = n->node});
