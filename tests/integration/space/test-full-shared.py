@@ -7,10 +7,10 @@ restarted on the full disk, and everything must work again once there is free sp
 
     test-full-shared.py [ext4|xfs|btrfs]
 """
-import os, random, subprocess, sys
+import errno, os, random, subprocess, sys
 import suite
 import small_disks
-from cluster import Cluster, make_tree, need_fuse, need_root, same_tree, sh, wait_until
+from cluster import Cluster, make_tree, may_fail_with, need_fuse, need_root, same_tree, sh, wait_until
 
 suite.declare('heavy', runs={'': '', 'ext4': ''})
 
@@ -70,7 +70,7 @@ def main():
                     f.write(rnd.randbytes(6 * MIB))
             for i in range(3):
                 make_tree('%s/small%d' % (m.path, i), 60, i)
-            sh('sync -f ' + m.path)
+            sh('find %s -type f -exec sync {} +' % m.path)  # syncfs(2) does not wait, and unwritten data would be discarded.
             for i in range(3):
                 c.fill()
                 if i == 2:              # every one of them starts on the full disk
@@ -89,6 +89,8 @@ def main():
                                                               timeout=60).returncode == 0, 30)
             sh('cp -a %s/tree %s/after/' % (c.dir, m.path), 120)
             c.wait_healthy(60)
+            with open(m.path + '/grows') as f:  # If dd has left an error behind, the unmount would report it.
+                may_fail_with(errno.ENOSPC, os.fsync, f.fileno())
             m.umount()
             m.mount()
             same_tree(c.dir + '/tree', m.path + '/tree')
