@@ -21,16 +21,30 @@ struct review {
     bool trusted; /* One replica may vouch for the holes if all have answered, as in a repair (PROTOCOL 4.9). */
 };
 
-/* Returns the number of chunks that the file has in the live tree, a snapshot or a clone, or UINT64_MAX if the leader does not say. */
+/* Whether the file is gone or has a known size. During the hold after a restore, its data may be newer than the metadata. */
+static bool has_final_size(struct fiber *f, struct storage_server *s, uint64_t ino)
+{
+    struct ino_check_res res;
+
+    ino_check(f, s, &ino, 1, &res);
+    return res.states.p[0] == INO_DEAD || (res.states.p[0] == INO_ALIVE && res.facts.n == 1);
+}
+
+/*
+ * Returns the number of chunks that the file has in the live tree, a snapshot or a clone, or UINT64_MAX if the leader cannot say. A hold
+ * may begin or end between two requests.
+ */
 static uint64_t file_chunks(struct fiber *f, struct storage_server *s, uint64_t ino)
 {
     struct file_sizes_res res;
+    uint64_t chunks = 0;
 
-    if (leader_request(f, s, MSG_FILE_SIZES, &(struct file_sizes_req){ino, ino}, env_now(f->env) + CALL_NS, &res) < 0 || res.next)
+    if (!has_final_size(f, s, ino) ||
+        leader_request(f, s, MSG_FILE_SIZES, &(struct file_sizes_req){ino, ino}, env_now(f->env) + CALL_NS, &res) < 0 || res.next)
         return UINT64_MAX;
-    if (!res.files.n)
-        return 0;
-    return res.files.items[0].ino == ino ? (res.files.items[0].size - 1) / CHUNK_SIZE + 1 : UINT64_MAX;
+    if (res.files.n)
+        chunks = res.files.items[0].ino == ino ? (res.files.items[0].size - 1) / CHUNK_SIZE + 1 : UINT64_MAX;
+    return has_final_size(f, s, ino) ? chunks : UINT64_MAX;
 }
 
 /* Whether the file is clean, has no writer, and has no snapshot or clone in doubt, for which one vote is not enough. */
