@@ -159,8 +159,15 @@ bool file_gap_cover(struct chunk_store *cs, struct chunk *c)
         block_store(cs, c, b, (struct block){.kind = RUN_UNKNOWN});
     cs->n_chunks++;
     chunk_mark_dirty(cs, c);
+    cs->covering = true;
     history_find(cs, c);
+    cs->covering = false;
     return true;
+}
+
+bool chunk_store_is_covering(const struct chunk_store *cs)
+{
+    return cs->covering;
 }
 
 bool chunk_store_doubts_history(const struct chunk_store *cs)

@@ -37,3 +37,5 @@ TC_MUST_CHECK int chunk_store_file_gap_add(struct chunk_store *cs, uint64_t pg, 
 bool chunk_store_file_gaps_durable(struct chunk_store *cs);
 /* Narrows the file gap @was to the chunks [first, end), or deletes it. After an error, or if it is no longer @was, it stays as it is. */
 int chunk_store_file_gap_narrow(struct chunk_store *cs, uint64_t pg, struct file_gap was, uint64_t first, uint64_t end);
+/* Whether the damage that the store is reporting right now is only a chunk of a file gap, and so no new loss. */
+bool chunk_store_is_covering(const struct chunk_store *cs);

@@ -245,6 +245,7 @@ struct chunk_store {
     struct provisional *provisional; /* chunks that are unknown only because they lie in a gap (chunk_gaps.c) */
     uint32_t *file_gaps; /* their number in each placement group (chunk_file_gaps.c) */
     uint64_t n_file_gaps;
+    bool covering; /* A chunk is being made unknown because it is in a file gap. */
     uint64_t file_gaps_added, file_gaps_flushing, file_gaps_flushed; /* The last two are the first as of the start of a flush. */
     struct kv_batch *batch;
     struct journal *journal;

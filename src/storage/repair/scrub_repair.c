@@ -23,6 +23,7 @@
 #include "common/base/work.h"
 #include "common/store/kv_tree.h"
 #include "common/wire/map_work.h"
+#include "storage/chunks/chunk_file_gaps.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/scrub_int.h"
 
@@ -456,7 +457,8 @@ void scrub_newly_damaged(struct storage_server *s, const struct chunk_key *key)
         set_lost(p, false);
     }
     p = admit(s, key, false);
-    if (p && !heal_is_recording(&p->heal) && is_served(s, key)) /* A new replica only records what the others have lost. */
+    /* A new replica only records what the others have lost. */
+    if (p && !heal_is_recording(&p->heal) && is_served(s, key) && !chunk_store_is_covering(s->cs))
         losses_note_damage(s, key->ino, key->index, key->index);
 }
 
