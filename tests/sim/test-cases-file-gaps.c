@@ -9,8 +9,10 @@
 
 #include "admin/damaged.h"
 #include "common/wire/accept.h"
+#include "common/wire/salvage.h"
 #include "meta/fsm/fsm_replication.h"
 #include "sim/lost_data.h"
+#include "sim/restore.h"
 #include "sim/scene.h"
 #include "storage/chunks/chunk_file_gaps.h"
 #include "storage/chunks/chunk_gaps.h"
@@ -401,6 +403,9 @@ START_TEST(accepting_the_survivor_ends_the_gaps)
     lose_traces(2);
     scene_run(&s, 12000);
     ck_assert(has_file_gaps(s.c));
+    cluster_say_replication(s.c, (struct replication){3, 3, 2}); /* The survivor would copy the gaps, so this is refused. */
+    scene_run(&s, 12000);
+    ck_assert_uint_eq(fsm_replication(meta_server_fsm(cluster_leader(s.c)->server)).w, 2);
     command(accept_gaps);
     await(has_no_file_gaps);
     run(1, read_holes, 0);
@@ -425,11 +430,66 @@ START_TEST(a_quorum_ends_the_gaps)
 }
 END_TEST
 
+static void do_nothing(struct actor *a TC_UNUSED)
+{
+    s.ended = true;
+}
+
+/* The restored metadata does not know the image until the comparison has found it. */
+START_TEST(a_restore_keeps_the_gaps)
+{
+    struct restorer *restorer;
+    struct restore_point point = {0};
+
+    begin(1, do_nothing);
+    restorer = restorer_new(s.c);
+    ck_assert(restore_point_dump(restorer, &point));
+    run(0, create_files, 0);
+    lose_traces(NODES);
+    restore_disaster(restorer, &point);
+    s.holds[0] = (struct hold){.type = MSG_CHUNK_SURVEY, .kind = WIRE_REPLY, .ns = UINT64_MAX, .times = UINT32_MAX};
+    ck_assert_int_eq(restore_run(restorer, &point, PLACEMENT_AUTO), RESTORE_ALLOWED);
+    scene_run(&s, 30000);
+    ck_assert(has_file_gaps(s.c));
+}
+END_TEST
+
+static int acknowledge(struct fiber *f, void *arg)
+{
+    (void)list_damage(f, arg);
+    ck_assert_int_eq(damaged_acknowledge(&found), 0);
+    return 0;
+}
+
+static bool is_acknowledged(struct cluster *c)
+{
+    char *json = meta_server_status_json(cluster_leader(c)->server);
+    const bool yes = strstr(json, "\"losses_acknowledged\":true");
+
+    free(json);
+    return yes;
+}
+
+START_TEST(reading_in_a_gap_is_no_new_loss)
+{
+    begin(1, create_with_snapshot);
+    lose_traces(NODES);
+    scene_run(&s, 12000);
+    command(acknowledge);
+    scene_run(&s, 5000);
+    ck_assert(is_acknowledged(s.c));
+    run(1, read_holes, -TC_E_DAMAGED);
+    scene_run(&s, 5000);
+    ck_assert(is_acknowledged(s.c));
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {the_largest_file_is_listed_and_ends_with_its_size, new_replicas_inherit_the_gaps,
                                   a_file_gap_outlasts_its_row, a_snapshot_keeps_the_gaps, the_survivor_of_a_clean_file_ends_the_gaps,
-                                  accepting_the_survivor_ends_the_gaps, a_quorum_ends_the_gaps};
+                                  accepting_the_survivor_ends_the_gaps, a_quorum_ends_the_gaps, a_restore_keeps_the_gaps,
+                                  reading_in_a_gap_is_no_new_loss};
 
     return cases_run("file-gaps", tests, ARRAY_SIZE(tests));
 }

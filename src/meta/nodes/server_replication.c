@@ -120,6 +120,19 @@ static void check_versions(struct meta_server *s, struct replication_plan *plan)
     free(client);
 }
 
+/* Every replica copies from a quorum during the change, so the only intact one would take over what the others have lost. */
+static void check_repairs(struct meta_server *s, struct replication_plan *plan)
+{
+    for (const struct meta_store *h = s->stores; h && !fsm_unconverted(s->fsm); h = h->hh.next) {
+        const struct fsm_store *st = store_up(s, h->id) ? fsm_store(s->fsm, h->id) : NULL;
+
+        if (st && (h->unrepaired > h->lost || (h->flags & STORE_INDEX_GAPS))) {
+            refuse(plan, "corrupt", "storage node %" PRIu32 " has corrupt data that may still be repaired; see `tercet damaged`", st->node);
+            return;
+        }
+    }
+}
+
 static void check_zones(const struct survey *v, uint32_t n, struct replication_plan *plan)
 {
     if (v->most && n > v->most && v->zones < n)
@@ -154,6 +167,7 @@ static void assess(struct meta_server *s, const struct survey *v, struct replica
     if (!replication_equal(to, fsm_replication(s->fsm))) {
         check_versions(s, plan);
         check_layouts(s, to.n, plan);
+        check_repairs(s, plan);
         if (!plan->refusals.n)
             check_zones(v, to.n, plan);
         if (to.n > fsm_replication(s->fsm).n && added && v->n_nodes >= to.n && (double)data > FILL_MAX * (double)capacity)
