@@ -39,7 +39,8 @@ void damaged_print_file(const struct damaged_file *f)
         printf("  and further ranges, %s in all; --json lists them\n",
                format_bytes(f->lost_bytes + f->unconfirmed_bytes + f->unavailable_bytes, size));
     if (f->gap_length)
-        printf("  and possibly any hole in bytes %" PRIu64 " to %" PRIu64 " (%s), which a lost index cannot tell from data\n",
+        printf("  and possibly more in bytes %" PRIu64 " to %" PRIu64 " (%s), where a lost index cannot tell holes from data;\n"
+               "  restore this file under a new name, because copying over it leaves its holes unreadable\n",
                f->gap_offset, f->gap_offset + f->gap_length - 1, format_bytes(f->gap_length, size));
 }
 

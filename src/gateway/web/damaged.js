@@ -18,7 +18,7 @@ function row({path, in_trash: inTrash, lost_bytes: lost, unconfirmed_bytes: unco
     version !== undefined && h('small', null, `Version ${version}`)),
     cell('Data', lost > 0 && state('error', `${size(lost)} lost`), unconfirmed > 0 && state('warning', `${size(unconfirmed)} unconfirmed`),
       unavailable > 0 && state('warning', `${size(unavailable)} unavailable`)),
-    cell('Bytes', joined([...shown, ...more, ...gap === undefined ? [] : [`possibly any hole from ${number(gap)} on`]])));
+    cell('Bytes', joined([...shown, ...more, ...gap === undefined ? [] : [`possibly more from ${number(gap)} on`]])));
 }
 
 /** @param {DamageReport} report */
