@@ -498,6 +498,19 @@ START_TEST(test_narrowed_groups_return_to_their_node)
 }
 END_TEST
 
+START_TEST(test_narrowed_groups_leave_a_node_without_space)
+{
+    stores(4, NULL);
+    narrow_all(30);
+    s[2].role = PLACEMENT_FULL;
+    ck_assert_uint_eq(plan(), PGS);
+    s[2].exhausted = true;
+    ck_assert_uint_eq(plan(), PGS);
+    arrive(PGS);
+    ck_assert_uint_eq(held(40), PGS);
+}
+END_TEST
+
 START_TEST(test_full_node_does_not_stand_in)
 {
     stores(4, NULL);
@@ -531,6 +544,7 @@ int main(void)
     tcase_add_test(tc, test_machines_within_zones);
     tcase_add_test(tc, test_undersized);
     tcase_add_test(tc, test_narrowed_groups_return_to_their_node);
+    tcase_add_test(tc, test_narrowed_groups_leave_a_node_without_space);
     tcase_add_test(tc, test_full_node_does_not_stand_in);
     tcase_add_test(tc, test_nothing_to_do);
     tcase_add_test(tc, test_full_nodes_are_relieved);

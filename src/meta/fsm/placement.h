@@ -23,6 +23,7 @@ struct placement_store {
     bool alive;   /* it answers: a copy there is one to copy from ... */
     bool failing; /* ... but not for long: what it holds does not wait for its turn */
     bool lost;    /* It is PLACEMENT_OUT because it has failed, and not because an operator has given it up. */
+    bool exhausted; /* It refuses writes for lack of space, so no copy to it can end. */
     bool foreign; /* It has another kind of disk than the table uses. */
     bool awaited; /* It is down, but not yet for so long that its groups would be rebuilt. */
     bool stocked; /* It may have replicas, even of groups that it has left. */

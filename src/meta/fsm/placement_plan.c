@@ -77,7 +77,8 @@ static uint32_t pick_to_widen(const struct planner *p, uint32_t pg, const uint32
     uint32_t former = p->t->former ? seat_of(p, p->t->former[pg]) : NOBODY, live = planner_pick(p, set, place), full;
     bool use_full = may_use_full(p, &p->t->pgs[pg]);
 
-    if (!has(set, p->t->n, former) && (role_of(p, former) == PLACEMENT_LIVE || (use_full && role_of(p, former) == PLACEMENT_FULL)))
+    if (!has(set, p->t->n, former) && (role_of(p, former) == PLACEMENT_LIVE ||
+                                       (use_full && role_of(p, former) == PLACEMENT_FULL && !p->t->stores[former].exhausted)))
         return former;
     full = use_full ? planner_pick_among(p, PLACEMENT_FULL, set, place) : NOBODY;
     return live == NOBODY || (full != NOBODY && shared(p, set, place, full) < shared(p, set, place, live)) ? full : live;
@@ -179,13 +180,16 @@ struct view {
     bool stalled;  /* a new replica is short of space, and no other node would do as well */
 };
 
-/* Vacates the places of new replicas that are short of space, if that does not bring the group's replicas closer together. */
-static void look_for_space(const struct planner *p, struct view *v)
+/*
+ * Vacates the places of new replicas that are short of space, if that does not bring the group's replicas closer together. A @narrowed
+ * group keeps such a replica for as long as it accepts writes.
+ */
+static void look_for_space(const struct planner *p, struct view *v, bool narrowed)
 {
     for (uint32_t i = 0; i < p->t->n; i++) {
         uint32_t other;
 
-        if (role_of(p, v->c2[i]) != PLACEMENT_FULL || has(v->c1, p->t->n, v->c2[i]))
+        if (role_of(p, v->c2[i]) != PLACEMENT_FULL || has(v->c1, p->t->n, v->c2[i]) || (narrowed && !p->t->stores[v->c2[i]].exhausted))
             continue;
         other = planner_pick(p, v->c2, i);
         if (other != NOBODY && shared(p, v->c2, i, other) <= shared(p, v->c2, i, v->c2[i])) {
@@ -208,8 +212,7 @@ static void look(const struct planner *p, uint32_t pg, struct view *v)
         return;
     seats_of(p, g->next, v->c2);
     weakens = !planner_keeps_promise(p, pg, v->c2); /* A node that it was to replace may have come back, or another may have failed. */
-    if (!replication_narrowed(g->quorums))
-        look_for_space(p, v);
+    look_for_space(p, v, replication_narrowed(g->quorums));
     v->why = p->t->why ? p->t->why[pg] : PLACEMENT_UNKNOWN;
     for (uint32_t i = 0; i < p->t->n; i++) {
         bool is_new = !has(v->c1, p->t->n, v->c2[i]);

@@ -272,6 +272,7 @@ void placement_describe(struct meta_server *s, const struct fsm_store *st, struc
     *ret = (struct placement_store){.store = st->store, .zone = st->zone, .endpoint = st->endpoint, .capacity = st->capacity,
                                     .failing = h && h->flags & STORE_DISK_ERROR, .device = node_shared_device(s, st->store)};
     ret->role = role_of(s, st, &ret->alive);
+    ret->exhausted = h && (h->flags & STORE_FULL);
     ret->gone = st->state == STORE_REPLACED;
     ret->lost = ret->role == PLACEMENT_OUT && !ret->gone && st->admin != STORE_DRAIN;
     ret->awaited = !ret->alive && !ret->failing && !ret->gone && silent_ms(s, st->store) < s->cfg.store_down_ms + s->cfg.rebuild_after_ms;
