@@ -229,8 +229,8 @@ static const struct status_problem *direct_cause(const struct search *s, const s
         return first_with_link(s, p);
     if (p->code == PROBLEM_NODE_CORRUPT && n && n->scrub.lost == n->scrub.unrepaired)
         return find(s, p, CODES(PROBLEM_DATA_LOST), NULL);
-    if (p->code == PROBLEM_NODE_DRAINING && p->severity > SEVERITY_INFO && placement->withheld >= placement->stuck)
-        return find(s, p, CODES(PROBLEM_MOVES_WITHHELD), NULL);
+    if (p->code == PROBLEM_NODE_DRAINING && p->severity > SEVERITY_INFO)
+        return find(s, p, CODES(placement->withheld >= placement->stuck ? PROBLEM_MOVES_WITHHELD : PROBLEM_REBUILD_PAUSED), NULL);
     if (strncmp(p->cure, CURE_AS_FOR_CLUSTER, strlen(CURE_AS_FOR_CLUSTER)) == 0)
         return find(s, p, CODES(PROBLEM_CLUSTER_FULL), &(struct status_subject){.kind = SUBJECT_CLUSTER});
     if (asks_for_class_disks(p))
