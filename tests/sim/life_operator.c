@@ -132,7 +132,7 @@ static bool check_network(const struct advice *a)
     return a->node && (says(a, "firewall between them") || says(a, "no firewall blocks")) && life_repair_network(l, a->node->node, NULL);
 }
 
-/* The log says that the disk hangs, that the key file is invalid, or that the daemon cannot reach the others. */
+/* The log says that the disk hangs, that it is full, that the key file is invalid, or that the daemon cannot reach the others. */
 static bool check_daemon(const struct advice *a)
 {
     struct life_story *l = a->l;
@@ -147,6 +147,10 @@ static bool check_daemon(const struct advice *a)
     }
     if (a->node ? a->node->server != NULL : a->server->server != NULL)
         return life_repair_network(l, a->node ? a->node->node : a->server->node, NULL);
+    if (a->node && l->disks[a->node->id - 1].other_data) {
+        l->disks[a->node->id - 1].other_data = false;
+        sim_disk_others(sim_node_disk(a->node->node), false);
+    }
     life_set_key(l, server, false);
     if (a->node)
         life_start_node(l, a->node);

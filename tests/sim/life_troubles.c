@@ -10,6 +10,7 @@
 #include "admin/node_admin.h"
 #include "common/env/vfs_tree.h"
 #include "common/store/kv_mem.h"
+#include "meta/fsm/fsm.h"
 #include "sim/damage.h"
 #include "sim/life.h"
 #include "sim/nemesis.h"
@@ -342,6 +343,25 @@ static void strike(const struct trouble *trouble, struct target *t)
     trouble->strike(t);
 }
 
+/* Two storage nodes that share no group never contact each other, so no daemon can know that their link is broken. */
+static bool is_used(const struct life_story *l, const struct life_cut *cut)
+{
+    struct member *leader = cluster_leader(l->c);
+    uint64_t from = 0, to = 0;
+
+    for (const struct store *s = l->c->stores; s < l->c->stores + l->c->opt.n_store; s++) {
+        from = s->node == cut->from ? cluster_store_of(l->c, s->id) : from;
+        to = s->node == cut->to ? cluster_store_of(l->c, s->id) : to;
+    }
+    if (!leader || !from || !to)
+        return true;
+    FOR_EACH_GROUP(it, fsm_groups(meta_server_fsm(leader->server))) {
+        if (map_is_voter(it.group, from) && map_is_voter(it.group, to))
+            return true;
+    }
+    return false;
+}
+
 static const char *disk_trouble(const struct life_story *l, const struct store *s, const struct life_disk *disk)
 {
     if (!cluster_store_of(l->c, s->id))
@@ -367,7 +387,7 @@ static const char *remaining_trouble(const struct life_story *l)
             left = "a key file or a clock is wrong";
     }
     for (unsigned i = 0; i < CUTS_MAX && !left; i++)
-        left = l->cuts[i].from ? "a link is broken" : NULL;
+        left = l->cuts[i].from && is_used(l, &l->cuts[i]) ? "a link is broken" : NULL;
     return left;
 }
 
