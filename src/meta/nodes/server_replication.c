@@ -123,7 +123,9 @@ static void check_versions(struct meta_server *s, struct replication_plan *plan)
 /* Every replica copies from a quorum during the change, so the only intact one would take over what the others have lost. */
 static void check_repairs(struct meta_server *s, struct replication_plan *plan)
 {
-    for (const struct meta_store *h = s->stores; h && !fsm_unconverted(s->fsm); h = h->hh.next) {
+    if (fsm_replication(s->fsm).n == 1 || fsm_unconverted(s->fsm))
+        return;
+    for (const struct meta_store *h = s->stores; h; h = h->hh.next) {
         const struct fsm_store *st = store_up(s, h->id) ? fsm_store(s->fsm, h->id) : NULL;
 
         if (st && (h->unrepaired > h->lost || (h->flags & STORE_INDEX_GAPS))) {
