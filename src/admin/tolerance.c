@@ -91,7 +91,7 @@ static void describe_risk(const struct critical *c, struct tolerance *v)
 
 static bool takes_replicas(const struct topology *t, const struct daemon *d)
 {
-    return !d->drained && (!*t->leader->default_disks || strcmp(d->node->kind, t->leader->default_disks) == 0);
+    return d->node && !d->drained && (!*t->leader->default_disks || strcmp(d->node->kind, t->leader->default_disks) == 0);
 }
 
 static uint32_t storage_machines(const struct topology *t)
