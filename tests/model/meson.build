@@ -8,7 +8,7 @@ foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay',
                 'quorum', 'leader-lease', 'handoff', 'horizon', 'caching', 'outside', 'dentries', 'suspend', 'clocks',
                 'early-write', 'exclusive-rename', 'lock-turns', 'deadlock', 'name-log', 'replace', 'writeback', 'quota', 'credit',
                 'snapshots', 'snapshot-barrier', 'mirror', 'clones', 'expect', 'addresses', 'salvage', 'journal', 'evict', 'lost',
-                'index-gap', 'file-gap', 'unclean-repair', 'versions', 'retention', 'owner',
+                'index-gap', 'file-gap', 'gap-restore', 'unclean-repair', 'versions', 'retention', 'owner',
                 'stripe-holders', 'stripe-collect', 'stripe-recode', 'fragment-blocks', 'fragment-corruption', 'fragment-gaps',
                 'layout-removal', 'layout-restore', 'returning-disk', 'class-claims', 'mtime', 'resend', 'blocked-recall',
                 'lagging', 'newcomers', 'acknowledged']
