@@ -3,6 +3,8 @@
  * Scripted cases for a sparse file of the largest size whose index rows are lost together with their traces (PROTOCOL 4.15). Its cost must
  * not depend on that size, and what may have been data must give EIO on whichever nodes hold it later.
  */
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -11,6 +13,7 @@
 #include "common/wire/accept.h"
 #include "common/wire/salvage.h"
 #include "meta/fsm/fsm_replication.h"
+#include "meta/fsm/fsm_salvage.h"
 #include "sim/lost_data.h"
 #include "sim/restore.h"
 #include "sim/scene.h"
@@ -454,6 +457,78 @@ START_TEST(a_restore_keeps_the_gaps)
 }
 END_TEST
 
+static uint64_t image_ino;
+
+static void create_small_image(struct actor *a)
+{
+    create(a, "image", (uint64_t)PROBES * CHUNK_SIZE);
+    image_ino = a->ino;
+    for (uint64_t i = 0; i < PROBES; i++)
+        write_block(a, "image", i * CHUNK_SIZE);
+    s.ended = true;
+}
+
+static void read_saved_image(struct actor *a)
+{
+    unsigned lost = 0;
+    struct tc_file *f;
+    char name[32];
+
+    (void)snprintf(name, sizeof name, "inode-%" PRIu64, image_ino);
+    ck_assert(actor_ready(a) && a_lookup(a, INO_ROOT, "lost+found") == 0 && a_lookup(a, a->ino, name) == 0);
+    ck_assert_int_eq(a_open(a, a->ino, TC_OPEN_READ, &f), 0);
+    for (uint64_t i = 0; i < PROBES; i++) {
+        const int r = a_read(a, f, i * CHUNK_SIZE, BLOCK_SIZE);
+
+        ck_assert_msg(r == -TC_E_DAMAGED || (r == 0 && a->len == BLOCK_SIZE && a->data[0] == 'a'), "chunk %" PRIu64 " reads as zeros", i);
+        lost += r < 0;
+    }
+    ck_assert(lost > 0 && lost < PROBES);
+    a_release(a, f, a->cl->kills);
+    s.ended = true;
+}
+
+static bool is_compared(struct cluster *c)
+{
+    return cluster_leader(c) && fsm_salvage(meta_server_fsm(cluster_leader(c)->server)).phase == SALVAGE_WAITING;
+}
+
+/* The first node loses chunks of a file that the restored metadata does not know: in the disaster, or after the comparison. */
+static void lose_chunks_of_a_saved_file(bool in_disaster)
+{
+    struct restorer *restorer;
+    struct restore_point point = {0};
+
+    begin(1, do_nothing);
+    restorer = restorer_new(s.c);
+    ck_assert(restore_point_dump(restorer, &point));
+    run(0, create_small_image, 0);
+    scene_run(&s, 15000);
+    checkpoint();
+    restore_disaster(restorer, &point);
+    if (in_disaster)
+        lose_tables(0, 1, "c", "e");
+    ck_assert_int_eq(restore_run(restorer, &point, PLACEMENT_AUTO), RESTORE_ALLOWED);
+    await(is_compared);
+    checkpoint();
+    if (!in_disaster)
+        lose_tables(0, 1, "c", "e");
+    await(is_settled);
+    run(1, read_saved_image, 0);
+}
+
+START_TEST(a_gap_waits_for_the_comparison)
+{
+    lose_chunks_of_a_saved_file(true);
+}
+END_TEST
+
+START_TEST(a_saved_file_has_its_new_size)
+{
+    lose_chunks_of_a_saved_file(false);
+}
+END_TEST
+
 static int acknowledge(struct fiber *f, void *arg)
 {
     (void)list_damage(f, arg);
@@ -489,7 +564,7 @@ int main(void)
     const TTest *const tests[] = {the_largest_file_is_listed_and_ends_with_its_size, new_replicas_inherit_the_gaps,
                                   a_file_gap_outlasts_its_row, a_snapshot_keeps_the_gaps, the_survivor_of_a_clean_file_ends_the_gaps,
                                   accepting_the_survivor_ends_the_gaps, a_quorum_ends_the_gaps, a_restore_keeps_the_gaps,
-                                  reading_in_a_gap_is_no_new_loss};
+                                  a_gap_waits_for_the_comparison, a_saved_file_has_its_new_size, reading_in_a_gap_is_no_new_loss};
 
     return cases_run("file-gaps", tests, ARRAY_SIZE(tests));
 }

@@ -7,6 +7,7 @@
 #include "meta/snapshot/file_sizes.h"
 
 #include "meta/clone/clone.h"
+#include "meta/fsm/fsm_salvage.h"
 #include "meta/snapshot/snapshot_int.h"
 
 #define PAGE_FILES 512u
@@ -64,6 +65,8 @@ int fsm_file_sizes(struct fsm *f, const struct file_sizes_req *req, struct wire_
 
     if (!res.files.items)
         return -TC_E_LIMIT;
+    if (fsm_salvage(f).phase == SALVAGE_COMPARING) /* The nodes may have newer data, which is about to appear in lost+found. */
+        return -TC_E_BUSY;
     for (enum source s = 0; s < SOURCES; s++)
         its[s] = row_iter(f, &bounds[s], first_key(s, MIN(req->first, end)), first_key(s, end));
     for (budget = work_budget();;) {

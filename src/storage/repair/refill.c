@@ -7,7 +7,7 @@
  *     └────► LISTING, a page at a time ───► IDLE      Rows may be lost, so the other replicas are asked which chunks exist.
  *
  * If too few replicas can tell, the group is set aside. After the last group, the leader is asked about all of those (refill_files.h), and
- * the next round closes their gaps.
+ * the next round closes their gaps. During the comparison after a restore, the leader refuses to answer, and the groups stay set aside.
  */
 #include "storage/repair/refill.h"
 
@@ -145,6 +145,13 @@ static void close_rows(struct refill *f)
     end(f, 0);
 }
 
+static void pass_over(struct refill *f)
+{
+    f->pg++;
+    f->state = IDLE;
+    wake(f, 0);
+}
+
 /* A replaced node may return with data that a lost row has superseded, so traces are not enough without its answer. */
 static void list_end(struct refill *f)
 {
@@ -160,9 +167,7 @@ static void list_end(struct refill *f)
             f->unlisted = tc_calloc(s->map->pg_count, sizeof(*f->unlisted));
         if (!f->leader_listed) /* Otherwise it waits for the next round. */
             f->unlisted[f->pg] = unlisted;
-        f->pg++;
-        f->state = IDLE;
-        wake(f, 0);
+        pass_over(f);
     }
 }
 
@@ -281,7 +286,7 @@ static void files_done(struct refill_files *pass, int status)
     struct refill *f = container_of(pass, struct refill, files);
 
     f->leader_listed = status == 0;
-    if (status < 0)
+    if (status < 0 && status != -TC_E_BUSY)
         free(TAKE(f->unlisted));
     wake(f, status < 0 ? LEADER_RETRY_NS : 0);
 }
@@ -305,6 +310,11 @@ static void round_end(struct refill *f)
         LOG_INFO("storage", "the index has no gaps any more", "node=%u", s->cfg.node);
 }
 
+bool refill_awaits_leader(const struct storage_server *s, uint64_t pg)
+{
+    return s->refill && s->refill->unlisted && s->refill->unlisted[pg].any;
+}
+
 static void begin(struct refill *f)
 {
     struct storage_server *s = f->s;
@@ -323,9 +333,12 @@ static void begin(struct refill *f)
         end(f, 0); /* If this node joins the group again, it does so as a new replica (PROTOCOL 6.5). */
         return;
     }
-    if (f->leader_listed && f->unlisted[f->pg].any) {
+    if (refill_awaits_leader(s, f->pg)) {
         ASSERT(f->state == LISTING); /* Gaps grow only while the node is stopped. */
-        close_rows(f);
+        if (f->leader_listed)
+            close_rows(f);
+        else
+            pass_over(f);
         return;
     }
     if (f->state == LISTING)

@@ -6,3 +6,5 @@
 
 void refill_open(struct storage_server *s);
 void refill_close(struct storage_server *s);
+/* Whether the other replicas have told all that they know about the gap of this group, so that only the leader can add to it. */
+bool refill_awaits_leader(const struct storage_server *s, uint64_t pg);

@@ -10,6 +10,7 @@
  */
 #include "common/base/work.h"
 #include "storage/chunks/chunk_gaps.h"
+#include "storage/repair/refill.h"
 #include "storage/server/server_int.h"
 
 #define FIRST_LISTING 4u /* a group often has no chunk in the range, and whatever is listed beyond the range is wasted */
@@ -28,8 +29,8 @@ static int list_group(struct storage_server *s, const struct chunk_survey_req *r
     struct chunk_key after = {p->next.pg, p->next.ino - (p->next.index == 0), p->next.index - 1, 0};
     bool eof = false;
 
-    if (chunk_store_gap(s->cs, p->next.pg).rows.any) /* The reply would leave out the lost chunks (PROTOCOL 4.15). */
-        return -TC_E_BUSY;
+    if (chunk_store_gap(s->cs, p->next.pg).rows.any && !refill_awaits_leader(s, p->next.pg))
+        return -TC_E_BUSY; /* The reply would leave out lost chunks that other replicas may have (PROTOCOL 4.15). */
     if (p->next.ino < req->from)
         after = (struct chunk_key){p->next.pg, req->from - 1, UINT32_MAX, 0};
     for (uint32_t want = FIRST_LISTING; !eof; want = MIN(2 * want, (uint32_t)ARRAY_SIZE(listed))) {
