@@ -16,6 +16,7 @@
 
 #define PROBE_NS (250 * NS_PER_MS)
 #define INTERRUPTED_NS NS_PER_S      /* A server whose probes pause for longer was down, stalled or cut off. */
+#define OUTDATED_NS (INTERRUPTED_NS + 2 * PROBE_NS) /* After a longer pause, its earlier reports could expire before it has new ones. */
 #define STALL_TOLD_NS (2 * NS_PER_S) /* long enough for a new leader to hear of it, and too short for it to hide a later one */
 #define SILENT_NS (2500 * NS_PER_MS) /* This includes two probe intervals: one for the probe, and one for the report of it. */
 
@@ -162,11 +163,11 @@ void replica_probe_recv(struct replica *r, const struct wire_header *h, struct s
         return;
     if (wire_decode(body, &peer_probe_schema, &arena, &probe) == 0 && probe.to == r->id && probe.from != r->id)
         l = replica_link(r, probe.from);
-    if (l && series_continue(&l->probes, env_now(r->env))) {
-        l->n_reports = 0;
-        env_timer_set(r->env, &r->probe_timer, env_now(r->env)); /* The others learn at once that the link is back. */
-    }
     if (l) {
+        if (env_now(r->env) - l->probes.last_at > OUTDATED_NS)
+            l->n_reports = 0;
+        if (series_continue(&l->probes, env_now(r->env)))
+            env_timer_set(r->env, &r->probe_timer, env_now(r->env)); /* The others learn at once that the link is back. */
         take_reports(r, l, &probe);
         l->self = self_report_of(&probe, env_now(r->env));
         (void)machine_name_take(l->machine, probe.machine);
