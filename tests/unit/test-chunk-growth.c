@@ -50,7 +50,7 @@ static void checkpoint(void)
 {
     chunk_store_checkpoint(s.cs);
     sim_run_until(s.sim, sim_now(s.sim) + NS_PER_S);
-    ck_assert(is_merged(NULL) || sim_run(s.sim, sim_now(s.sim) + 60 * NS_PER_S, is_merged, NULL));
+    ck_assert(is_merged(NULL));
 }
 
 /* The cache is empty afterwards. */
@@ -601,8 +601,11 @@ START_TEST(one_history_is_read_in_steps)
     written_block = BLOCKS_PER_CHUNK - 1;
     for (uint32_t gen = 0; gen <= GENERATIONS; gen++) {
         write_chunks(0, 1, 0, gen);
-        if (gen % 100 == 0)
-            restart();
+        if (gen % 100 != 0)
+            continue;
+        chunk_store_checkpoint(s.cs); /* Each of the hundred generations gets a chunk file. */
+        ck_assert(sim_run(s.sim, sim_now(s.sim) + 60 * NS_PER_S, is_merged, NULL));
+        restart();
     }
     (void)work_peak_take();
     in_flight++;
