@@ -67,7 +67,8 @@ static void check_off(struct report *r, const struct report_clock *c, const char
     char host[HOST_MAX_BYTES];
 
     p->subject.kind = c->storage ? SUBJECT_STORAGE : SUBJECT_META;
-    p->cure = report_text(r, "run `timedatectl` on %s and enable NTP there (systemd-timesyncd or chrony)", report_host(c->endpoint, host));
+    p->cure = report_text(r, "run `timedatectl` on %s and enable NTP there (systemd-timesyncd or chrony)%s", report_host(c->endpoint, host),
+                          strcmp(reference, "other") == 0 ? "; if its clock is right, do that on the other servers" : "");
 }
 
 /* Reports all unsynchronized hosts in one line, because virtual machines whose hypervisor sets the clock always appear so. */

@@ -251,11 +251,16 @@ static bool install_key(const struct advice *a)
 static bool set_clock(const struct advice *a)
 {
     const unsigned server = number_after(a->text, "run `timedatectl` on m");
+    const bool others = server && !a->l->bad_clock[server] && says(a, "if its clock is right, do that on the other servers");
+    bool any = false;
 
-    if (!server || !a->l->bad_clock[server])
-        return false;
-    life_set_clock(a->l, server, 0);
-    return true;
+    for (unsigned i = 1; i <= a->l->servers; i++) {
+        if (a->l->bad_clock[i] && (i == server || others)) {
+            life_set_clock(a->l, i, 0);
+            any = true;
+        }
+    }
+    return any;
 }
 
 static bool run_command(const struct advice *a)
