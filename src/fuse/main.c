@@ -27,6 +27,7 @@
 #include "common/base/log.h"
 #include "common/config/cli.h"
 #include "common/env/takeover_memory.h"
+#include "common/wire/clients.h"
 #include "fuse/accounting.h"
 #include "fuse/server_probe.h"
 #include "fuse/holder.h"
@@ -251,6 +252,10 @@ static void fail_open(struct daemon *d, int status)
         break;
     case -TC_E_DEADLINE:
         what = tc_asprintf("cannot reach the metadata leader (%s)", answers);
+        break;
+    case -TC_E_LIMIT:
+        what = tc_asprintf("the cluster already has %u clients; unmount some, or end their sessions with `tercet client evict`",
+                           CLIENT_SESSIONS_MAX);
         break;
     default:
         what = tc_asprintf("cannot open a session; check that the source names a metadata server (source: %s)", d->source);

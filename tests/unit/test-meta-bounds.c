@@ -8,11 +8,12 @@
 
 #include "common/base/log.h"
 #include "common/base/work.h"
+#include "common/wire/clients.h"
 #include "meta/fsm/fsm_int.h"
 #include "unit/meta-crowd.h"
 #include "unit/op-batch.h"
 
-enum { SESSIONS = 10000 };
+enum { SESSIONS = CLIENT_SESSIONS_MAX - CLIENTS };
 
 static void begin(void)
 {
@@ -70,6 +71,26 @@ START_TEST(idle_sessions_expire_in_steps)
     live = CLIENTS;
     ck_assert(sim_run(s, in_ms(3000), few_are_live, &live));
     ck_assert(fsm_session_live(state(), A->session) && fsm_session_live(state(), B->session));
+}
+END_TEST
+
+START_TEST(a_session_beyond_the_limit_is_refused)
+{
+    struct session_open_req req = {.nonce = 100, .client = wire_str_of("late")};
+    struct session_open_res res;
+    uint64_t live = CLIENTS;
+
+    sessions_open(SESSIONS);
+    ck_assert_int_eq(ASK(A, MSG_SESSION_OPEN, session_open_req, req, session_open_res, &res), -TC_E_LIMIT);
+    req.previous = CLIENTS + 1;
+    ck_assert_int_eq(ASK(A, MSG_SESSION_OPEN, session_open_req, req, session_open_res, &res), 0);
+    ck_assert_uint_eq(fsm_session_counts(state()).live, CLIENT_SESSIONS_MAX);
+    req.nonce++;
+    ck_assert_int_eq(ASK(A, MSG_SESSION_OPEN, session_open_req, req, session_open_res, &res), -TC_E_LIMIT);
+    session_idle_ms = 5000;
+    restart();
+    ck_assert(sim_run(s, in_ms(10000), few_are_live, &live));
+    ck_assert_int_eq(ASK(A, MSG_SESSION_OPEN, session_open_req, req, session_open_res, &res), 0);
 }
 END_TEST
 
@@ -375,6 +396,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {idle_sessions_expire_in_steps,
+                                  a_session_beyond_the_limit_is_refused,
                                   silent_sessions_return_their_credits,
                                   suspended_clients_lose_their_leases_in_steps,
                                   a_revocation_returns_when_all_sessions_have_ended,

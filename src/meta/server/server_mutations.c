@@ -11,6 +11,8 @@
  * and one that was applied gets the kept reply without an entry.
  */
 #include "meta/server/server_internal.h"
+#include "common/wire/clients.h"
+#include "meta/fsm/fsm_queues.h"
 #include "meta/jobs/job.h"
 #include "meta/owners/owners.h"
 #include "meta/retention/retention.h"
@@ -349,6 +351,12 @@ static void clock_follow_commit(struct meta_server *s, const struct commit_req *
     }
 }
 
+/* The status and a restore visit all sessions in one step (PROTOCOL 9.10). A client that replaces its live session adds none. */
+static bool exceeds_sessions(struct meta_server *s, const struct session_open_req *open)
+{
+    return fsm_session_counts(s->fsm).live >= CLIENT_SESSIONS_MAX && !fsm_session_live(s->fsm, open->previous);
+}
+
 void mutation_receive(struct meta_server *s, const struct request *q)
 {
     uint64_t session = q->ctx->session, seq = q->ctx->seq;
@@ -359,6 +367,10 @@ void mutation_receive(struct meta_server *s, const struct request *q)
     if (q->type == MSG_SESSION_OPEN) {
         const struct session_open_req *open = q->msg;
 
+        if (exceeds_sessions(s, open)) {
+            server_reply(s, q->peer, q->id, q->type, -TC_E_LIMIT, NULL, NULL);
+            return;
+        }
         session = 0;
         seq = open->nonce;
     } else {
