@@ -11,7 +11,7 @@ foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay',
                 'index-gap', 'file-gap', 'gap-restore', 'unclean-repair', 'versions', 'retention', 'owner',
                 'stripe-holders', 'stripe-collect', 'stripe-recode', 'fragment-blocks', 'fragment-corruption', 'fragment-gaps',
                 'layout-removal', 'layout-restore', 'returning-disk', 'class-claims', 'mtime', 'resend', 'blocked-recall',
-                'lagging', 'newcomers', 'acknowledged']
+                'lagging', 'newcomers', 'acknowledged', 'revoked-keys', 'disk-test', 'snapshot-space']
   test('model-' + name,
     executable('model-' + name, name + '.c', link_with: explore_lib,
       include_directories: include_directories('..'),
