@@ -13,8 +13,6 @@
  *
  * Abstracted: the third replica is healthy, and the daemon passes the checks of newcomers.c. A disk that dies after the daemon has begun
  * to wait may have passed the test, which a later command does not repeat.
- *
- * The leader does not implement the rules "command", "timeout" and "proposed" yet. `--off RULE` shows the consequence of each.
  */
 #include "model/steps.h"
 

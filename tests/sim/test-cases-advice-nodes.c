@@ -170,6 +170,44 @@ START_TEST(an_idle_disk_has_died_before_a_replacement)
 }
 END_TEST
 
+static int insist_on_replacement(struct fiber *f, void *arg TC_UNUSED)
+{
+    for (unsigned i = 0; i < 100; i++) {
+        free(node_admin_ask(f, configured_servers(), 2, NODE_REPLACE).text);
+        ck_assert_int_eq(fiber_sleep_ms(f, 200), 0);
+    }
+    return 0;
+}
+
+/* The disk of node 3 has died or hangs, and the operator repeats the command, as `tercet node replace 2 DIR` does. */
+static void approve_without_third_disk(bool hangs)
+{
+    uint64_t old;
+
+    (void)start_with_file(3);
+    await_health();
+    old = cluster_store_of(scene.c, 2);
+    if (hangs)
+        sim_node_freeze_disk(node_at(3)->node, true);
+    else
+        break_disk(3, -TC_E_IO);
+    exchange_disk(2);
+    run_command(insist_on_replacement, NULL);
+    ck_assert_uint_eq(cluster_store_of(scene.c, 2), old);
+}
+
+START_TEST(an_approval_does_not_count_a_dead_disk)
+{
+    approve_without_third_disk(false);
+}
+END_TEST
+
+START_TEST(an_approval_does_not_count_a_hung_disk)
+{
+    approve_without_third_disk(true);
+}
+END_TEST
+
 START_TEST(a_node_stops_as_a_replacement_begins)
 {
     uint64_t old;
@@ -378,7 +416,8 @@ int main(void)
         the_first_snapshot_waits_for_a_node, the_only_intact_replica_is_down, an_index_is_corrupt_while_the_other_nodes_are_down,
         a_scrub_is_too_slow, maintenance_ends, a_drain_is_completed, a_drain_has_nowhere_to_go, a_drained_node_waits_for_a_repair,
         a_drained_node_keeps_a_damaged_file, the_replication_factor_is_raised, a_node_stops_during_a_change,
-                                  an_idle_disk_has_died_before_a_replacement, a_node_stops_as_a_replacement_begins, a_blocked_change_is_undone,
+        an_idle_disk_has_died_before_a_replacement, an_approval_does_not_count_a_dead_disk, an_approval_does_not_count_a_hung_disk,
+        a_node_stops_as_a_replacement_begins, a_blocked_change_is_undone,
     };
 
     return cases_run("advice-nodes", tests, ARRAY_SIZE(tests));

@@ -63,21 +63,21 @@ struct newcomer {
 /* ---- whether the placement groups can do without a node ---- */
 
 /*
- * Returns whether the member @store of @group is readable and, with @whole, has no known gaps. The node must have been heard after @since,
- * because one that lost power together with the old node still counts as up for a moment.
+ * Returns whether the member @store of @group is readable and, with @whole, has no known gaps. The node must have been heard since @c
+ * appeared, because one that lost power together with the old node still counts as up for a moment. It must also have passed the disk test.
  */
-static bool copy_good(struct meta_server *s, uint64_t store, uint64_t group, bool whole, uint64_t since)
+static bool copy_good(struct meta_server *s, uint64_t store, uint64_t group, bool whole, const struct newcomer *c)
 {
     const struct fsm_store *st = fsm_store(s->fsm, store);
     const struct meta_store *h = store_find_health(s, store);
 
-    if (!st || st->state == STORE_REPLACED || !h || h->heard_at < since || !store_up(s, store))
+    if (!st || st->state == STORE_REPLACED || !h || h->heard_at < c->since || h->map_epoch < c->epoch || !store_up(s, store))
         return false;
     return !whole || (store_is_complete_in(h, group) && !(h->flags & STORE_DISK_ERROR));
 }
 
 /* Counts the groups of @store whose other replicas do not form a read quorum. */
-static uint64_t groups_lacking(struct meta_server *s, uint64_t store, bool whole, uint64_t since, uint64_t *ret_groups)
+static uint64_t groups_lacking(struct meta_server *s, uint64_t store, bool whole, const struct newcomer *c, uint64_t *ret_groups)
 {
     uint64_t lacking = 0, groups = 0;
 
@@ -87,7 +87,7 @@ static uint64_t groups_lacking(struct meta_server *s, uint64_t store, bool whole
         bool of_it = map_is_c1(pg, store);
 
         for (unsigned v = 0; of_it && v < pg->n; v++)
-            others += pg->voters[v] != store && copy_good(s, pg->voters[v], it.id, whole, since);
+            others += pg->voters[v] != store && copy_good(s, pg->voters[v], it.id, whole, c);
         groups += of_it;
         lacking += of_it && others < pg->quorums.r;
     }
@@ -100,7 +100,7 @@ static uint64_t groups_lacking(struct meta_server *s, uint64_t store, bool whole
  * Counts the groups that lack a quorum. The member with the number @node cannot run beside the directory that asks, so a write quorum that
  * lacks only that member is no reason to keep the directory.
  */
-static uint64_t groups_stuck(struct meta_server *s, uint32_t node, bool whole, uint64_t since)
+static uint64_t groups_stuck(struct meta_server *s, uint32_t node, bool whole, const struct newcomer *c)
 {
     const struct fsm_store *successor = fsm_store_of_node(s->fsm, node);
     uint64_t stuck = 0;
@@ -111,7 +111,7 @@ static uint64_t groups_stuck(struct meta_server *s, uint32_t node, bool whole, u
 
         for (unsigned v = 0; v < pg->n; v++) {
             /* A directory that has been away may have the intact copy of a block that is lost on the others. */
-            const bool good = copy_good(s, pg->voters[v], it.id, whole, since) && !(whole && store_find_health(s, pg->voters[v])->lost);
+            const bool good = copy_good(s, pg->voters[v], it.id, whole, c) && !(whole && store_find_health(s, pg->voters[v])->lost);
 
             up += good;
             displaced += !good && successor && pg->voters[v] == successor->store;
@@ -221,8 +221,8 @@ static bool may_be_covered(struct meta_server *s, const struct newcomer *c)
 /* Returns the reason why the newcomer has to wait (enum store_wait), or 0. */
 static uint32_t judge(struct meta_server *s, struct newcomer *c, const struct fsm_store *old)
 {
-    c->lacking = groups_lacking(s, old->store, !c->granted, c->since, &c->groups);
-    c->blocked = c->lacking && !c->granted ? groups_lacking(s, old->store, false, c->since, NULL) : c->lacking;
+    c->lacking = groups_lacking(s, old->store, !c->granted, c, &c->groups);
+    c->blocked = c->lacking && !c->granted ? groups_lacking(s, old->store, false, c, NULL) : c->lacking;
     if (c->granted)
         return c->blocked ? STORE_WAIT_COPIES : may_be_covered(s, c) ? STORE_WAIT_DISK : 0;
     if (c->elsewhere)
@@ -389,7 +389,7 @@ static bool awaits_other_nodes(struct meta_server *s, struct newcomer *c, const 
     if (!c->epoch && fsm_level(s->fsm) >= LEVEL_POSIX &&
         internal_propose(s, CMD_SETTINGS, &cluster_settings_schema, &(struct cluster_settings){0}, NULL, NULL) == 0)
         c->epoch = fsm_map_epoch(s->fsm) + 1;
-    if (waited < LOOK_NS)
+    if (waited < LOOK_NS || (!c->epoch && fsm_level(s->fsm) >= LEVEL_POSIX))
         return true;
     for (const struct meta_store *h = s->stores; h && waited < SAVE_NS; h = h->hh.next) {
         if (h->id != old->store && h->map_epoch < c->epoch && !(h->flags & STORE_DISK_ERROR) && store_up(s, h->id))
@@ -467,12 +467,12 @@ static void answer_gone(struct meta_server *s, const struct request *q)
         server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL);
         return;
     }
-    stuck = groups_stuck(s, req->node, false, c->since);
+    stuck = groups_stuck(s, req->node, false, c);
 
     if (stuck)
         snprintf(why, sizeof(why), GONE ". Do NOT empty the directory: %llu %s groups have no quorum, and it may hold the only "
                  "replica of their data. Start the other storage nodes", (unsigned long long)stuck, c->kinds);
-    else if (groups_stuck(s, req->node, true, c->since))
+    else if (groups_stuck(s, req->node, true, c))
         snprintf(why, sizeof(why), GONE ". Do NOT delete its files: other nodes have corrupt or missing replicas, so it may hold the only "
                  "intact ones. To return the node to service, move the files out to a safe place, or mount another disk");
     else
@@ -564,7 +564,7 @@ int replacement_approve(struct meta_server *s, const struct node_admin_req *req)
         return r;
     if (c->system_disk && !req->system_disk)
         return -TC_E_XDEV;
-    if (old && groups_lacking(s, old->store, false, c->since, NULL))
+    if (old && groups_lacking(s, old->store, false, c, NULL))
         return -TC_E_QUORUM_LOST;
     LOG_INFO("meta", "an administrator approved the replacement of a storage node", "node=%u store=%016llx endpoint=%s", req->node,
              (unsigned long long)(old ? old->store : 0), c->endpoint);
