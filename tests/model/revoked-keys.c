@@ -12,8 +12,6 @@
  *
  * Abstracted: a work budget covers one session. A request is proposed when it arrives, and a session belongs to a key only once an entry
  * says so. A list's version is left out, because only one change is in flight.
- *
- * The state machine does not implement the rules "open" and "claim" yet. `--off open` and `--off claim` show the consequences.
  */
 #include "model/steps.h"
 

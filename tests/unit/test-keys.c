@@ -145,6 +145,34 @@ START_TEST(ended_with_the_key)
 }
 END_TEST
 
+/* The requests pass the leader's check before the revocation is applied, and follow it in the log. */
+START_TEST(no_session_follows_the_revocation)
+{
+    struct key_admin_req revoke = {.op = KEY_REVOKE, .name = wire_str_of("web1")};
+    struct session_open_req open = {.nonce = 3000, .client = wire_str_of("late")};
+    struct make_req claim = {.parent = INO_ROOT, .name = wire_str_of("f"), .mode = S_IFREG | 0644};
+    struct fsm *f;
+    uint64_t key;
+
+    keyed();
+    while (meta_server_level(members[leader()].server, LEVEL_NOW) < 0)
+        sim_run_until(s, in_ms(100));
+    key = add("web1", KEY_WRITE);
+    only = leader();
+    f = meta_server_fsm(members[only].server);
+    for (unsigned i = 0; i < MEMBERS; i++)
+        sim_disk_slow(sim_node_disk(members[i].node), SIM_DISK_SYNC, 50 * NS_PER_MS);
+    (void)post(B, MSG_KEY_ADMIN, &key_admin_req_schema, &revoke);
+    sim_run_until(s, in_ms(10));
+    shows(A, key, 1);
+    (void)post(A, MSG_MAKE, &make_req_schema, &claim);
+    A->session = 0;
+    (void)post(A, MSG_SESSION_OPEN, &session_open_req_schema, &open);
+    sim_run_until(s, in_ms(1000));
+    ck_assert(keys_find(f, key)->revoked && !fsm_keys_revoking(f));
+}
+END_TEST
+
 START_TEST(renewed)
 {
     struct key_admin_res res;
@@ -536,6 +564,7 @@ int main(void)
     tcase_set_timeout(c, 60);
     tcase_add_test(c, made_used_revoked);
     tcase_add_test(c, ended_with_the_key);
+    tcase_add_test(c, no_session_follows_the_revocation);
     tcase_add_test(c, renewed);
     tcase_add_test(c, no_more_than_it_may);
     tcase_add_test(c, sessions_of_others);

@@ -386,9 +386,17 @@ void session_end(struct fsm *f, struct session *s, enum fsm_session_state state)
     }
 }
 
+/* The leader admitted the request while the revocation of its key was in flight. */
+static bool asker_is_revoked(const struct fsm *f)
+{
+    const struct key_info *k = keys_find(f, f->asker);
+
+    return k && k->revoked && fsm_level(f) >= LEVEL_POSIX;
+}
+
 void session_belongs(struct fsm *f, struct session *s)
 {
-    if (!f->asker || s->key)
+    if (!f->asker || s->key || asker_is_revoked(f))
         return;
     s->key = f->asker;
     session_save(f, s);
@@ -444,6 +452,8 @@ int op_session_open(struct fsm *f, const struct session_open_req *req)
     }
     if (r != -TC_E_NOENT)
         return r;
+    if (asker_is_revoked(f))
+        return -TC_E_PERM;
     if (req->client.n >= sizeof(s->client) ||
         memchr(req->client.p ? req->client.p : "", 0, req->client.n))
         return -TC_E_INVAL;
