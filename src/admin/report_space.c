@@ -183,6 +183,16 @@ static const char *holder_action(struct report *r, const struct status_node *n)
     return CURE_CLASS_DISKS;
 }
 
+/* The cluster's figures count quarantined files as free space. Such a node needs that space, but the files are kept while it is behind. */
+static bool full_node_is_behind(const struct meta_status *leader, const struct status_node *except)
+{
+    STATUS_FOREACH(n, leader->nodes) {
+        if (n != except && n->state == NODE_UP && n->pgs && n->behind && node_has_flag(n, NODE_FULL))
+            return true;
+    }
+    return false;
+}
+
 static const char *node_action(struct report *r, const struct status_node *n)
 {
     const char *text;
@@ -191,6 +201,9 @@ static const char *node_action(struct report *r, const struct status_node *n)
     if (n->scrub.aside && !quarantine_needed_because(r->leader, n->node))
         text = report_text(r, "delete its %s of quarantined files with `tercet clean node %u`", format_bytes(n->scrub.aside_bytes, size),
                            n->node);
+    else if (n->scrub.aside && !r->leader->capacity.to_relieve.present && full_node_is_behind(r->leader, n))
+        text = report_text(r, "its quarantined files are needed until the full nodes have caught up, so add %s of at least %s with "
+                           "`tercet join`", disks_for_replicas(r, false), disk_beside(r, n, MIN(n->scrub.aside_bytes, n->capacity)));
     else if (n->scrub.aside && !r->leader->capacity.to_relieve.present)
         text = "resolve the other problems, so that its quarantined files can be deleted";
     else if (node_has_flag(n, NODE_FAST_DEVICE_LOW))
