@@ -359,10 +359,20 @@ static bool act_on_one(struct life_story *l, const json_t *problems)
     return false;
 }
 
+/* A server may lose any number of disks at once, and each of them takes a command of its own. */
+static unsigned actions_allowed(const struct life_story *l)
+{
+    unsigned dead = 0;
+
+    for (unsigned i = 0; i < l->c->opt.n_store; i++)
+        dead += l->disks[i].dead && cluster_store_of(l->c, i + 1);
+    return ACTIONS_MAX + dead - (dead > 0);
+}
+
 void life_follow_advice(struct life_story *l)
 {
     uint64_t until = sim_now(l->c->s) + PATIENCE_NS;
-    unsigned before = l->actions;
+    const unsigned before = l->actions, allowed = actions_allowed(l);
 
     for (bool healthy = false; !healthy && !l->c->failed;) {
         json_t *status;
@@ -370,7 +380,7 @@ void life_follow_advice(struct life_story *l)
         life_wait(l, LOOK_MS);
         status = life_status(l);
         healthy = life_is_healthy(status);
-        if (!healthy && (sim_now(l->c->s) > until || l->actions > before + ACTIONS_MAX)) {
+        if (!healthy && (sim_now(l->c->s) > until || l->actions > before + allowed)) {
             life_log_status(l, status);
             cluster_fail(l->c, "the cluster is not HEALTHY after %u actions", l->actions - before);
         } else if (act_on_one(l, json_object_get(status, "problems"))) {
