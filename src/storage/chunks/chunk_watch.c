@@ -31,6 +31,7 @@
 #include "storage/chunks/chunk_impl.h"
 
 #include "common/base/log.h"
+#include "storage/chunks/chunk_watch.h"
 
 #define LOOK_NS (250 * NS_PER_MS)
 #define LOOK_MAX_NS (2 * LOOK_NS)
@@ -372,4 +373,14 @@ void watch_end(struct watch *w, enum watched kind)
     ASSERT(w->kinds[kind].asked > 0);
     w->kinds[kind].asked--;
     ended(w, &w->kinds[kind], false);
+}
+
+void chunk_store_sync_begins(struct chunk_store *cs)
+{
+    watch_begin(&cs->watch, WATCH_SYNCS);
+}
+
+void chunk_store_sync_ends(struct chunk_store *cs)
+{
+    watch_end(&cs->watch, WATCH_SYNCS);
 }

@@ -12,6 +12,7 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/env/vfs_tree.h"
+#include "storage/chunks/chunk_watch.h"
 #include "common/wire/devices.h"
 #include "common/wire/stall.h"
 #include "storage/chunks/chunk_gaps.h"
@@ -167,6 +168,7 @@ static void map_job_done(struct env_job *j)
     struct storage_server *s = container_of(j, struct storage_server, map_job);
 
     s->busy--;
+    chunk_store_sync_ends(s->cs);
     if (s->map_save_status < 0) {
         server_fatal(s, s->map_save_status, s->map_save_status == -TC_E_AGAIN ? SERVER_DIR_OTHER : "cannot save the cluster map");
         return;
@@ -225,6 +227,7 @@ static void map_take(struct storage_server *s, const struct cluster_map *msg)
     s->map_job.run = map_job_run;
     s->map_job.done = map_job_done;
     s->busy++;
+    chunk_store_sync_begins(s->cs); /* An idle node writes nothing else. */
     env_job_submit(s->env, &s->jobs, &s->map_job);
 }
 
