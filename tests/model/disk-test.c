@@ -8,16 +8,15 @@
  * between any two steps. The daemon may go away and return, the log may refuse an entry, and a new leader knows nothing of the test. An
  * operator may run `tercet node replace` at any time.
  *
- * Checked: the node is not replaced if the peer's disk was dead when the daemon began to wait. With a working disk it can be replaced,
- * and on a command even if the peer reports errors.
+ * Checked: the node is not replaced if the peer's disk was dead when the daemon began to wait, or when the operator approved. With a
+ * working disk it can be replaced, and on a command even if the peer reports errors.
  *
- * Abstracted: the third replica is healthy, and the daemon passes the checks of newcomers.c. A disk that dies after the daemon has begun
- * to wait may have passed the test, which a later command does not repeat.
+ * Abstracted: the third replica is healthy, and the daemon passes the checks of newcomers.c.
  */
 #include "model/steps.h"
 
 enum { EPOCH_MAX = 3 };
-enum { NEW_MAP, DURABLE, WAIT, SILENT, DISK_ERROR, AGAIN, COMMAND, TIMEOUT, PROPOSED };
+enum { NEW_MAP, DURABLE, WAIT, SILENT, DISK_ERROR, AGAIN, COMMAND, TIMEOUT, PROPOSED, REPEAT };
 enum { GOAL_AUTOMATIC, GOAL_DESPITE_ERRORS, GOAL_REFUSED, GOALS };
 
 static const struct model_rule rules[] = {
@@ -30,6 +29,7 @@ static const struct model_rule rules[] = {
     [COMMAND] = {"command", "even with an approval, such a node counts only if it has saved the map"},
     [TIMEOUT] = {"timeout", "a node that has not saved it when the wait ends does not count"},
     [PROPOSED] = {"proposed", "nothing is decided before the log has accepted the entry for the map"},
+    [REPEAT] = {"repeat", "an approval repeats the test"},
 };
 
 struct state {
@@ -128,6 +128,14 @@ static void begin_waiting(struct state *n, unsigned off)
     n->was_dead = n->peer.dead;
 }
 
+static void approve(struct state *n, unsigned off)
+{
+    n->daemon.granted = 1;
+    n->was_dead = n->peer.dead;
+    if (ON(REPEAT))
+        n->daemon.heard = n->daemon.timed_out = n->daemon.epoch = 0;
+}
+
 static void daemon_steps(const struct state *s, unsigned off, struct explorer *x)
 {
     if (!s->daemon.epoch && s->epoch + s->in_flight < EPOCH_MAX)
@@ -135,8 +143,10 @@ static void daemon_steps(const struct state *s, unsigned off, struct explorer *x
     STEP(n.daemon.timed_out = 1, "8 seconds have passed");
     if (!awaits_peer(s, off))
         judge(s, off, x);
-    if (s->daemon.told && peer_counts(s, true, off))
-        STEP(n.daemon.granted = 1, "an operator approves the replacement");
+    if (s->daemon.told && !s->daemon.granted && peer_counts(s, true, off))
+        STEP(approve(&n, off), "an operator approves the replacement");
+    if (s->daemon.granted && !awaits_peer(s, off) && !peer_counts(s, true, off))
+        STEP(n.daemon.granted = 0, "the repeated command is refused");
 }
 
 /* A new leader serves only after it has applied the entries that it keeps. */

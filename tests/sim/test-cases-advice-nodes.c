@@ -180,31 +180,52 @@ static int insist_on_replacement(struct fiber *f, void *arg TC_UNUSED)
 }
 
 /* The disk of node 3 has died or hangs, and the operator repeats the command, as `tercet node replace 2 DIR` does. */
-static void approve_without_third_disk(bool hangs)
+static void approve_without_third_disk(bool hangs, bool already_waiting)
 {
     uint64_t old;
 
     (void)start_with_file(3);
     await_health();
     old = cluster_store_of(scene.c, 2);
+    if (already_waiting) {
+        tercet_node(NODE_MAINTENANCE, 2); /* It prevents an automatic replacement. */
+        exchange_disk(2);
+        AWAIT(status_shows(PROBLEM_NODE_EMPTY));
+    }
     if (hangs)
         sim_node_freeze_disk(node_at(3)->node, true);
     else
         break_disk(3, -TC_E_IO);
-    exchange_disk(2);
+    if (!already_waiting)
+        exchange_disk(2);
     run_command(insist_on_replacement, NULL);
     ck_assert_uint_eq(cluster_store_of(scene.c, 2), old);
 }
 
 START_TEST(an_approval_does_not_count_a_dead_disk)
 {
-    approve_without_third_disk(false);
+    approve_without_third_disk(false, false);
 }
 END_TEST
 
 START_TEST(an_approval_does_not_count_a_hung_disk)
 {
-    approve_without_third_disk(true);
+    approve_without_third_disk(true, false);
+    ck_assert(status_shows(PROBLEM_NODE_DISK_ERROR));
+}
+END_TEST
+
+START_TEST(an_approval_repeats_the_test_and_ends_with_its_refusal)
+{
+    uint64_t old;
+
+    approve_without_third_disk(true, true);
+    old = cluster_store_of(scene.c, 2);
+    sim_node_freeze_disk(node_at(3)->node, false);
+    run_ms(20000);
+    ck_assert_uint_eq(cluster_store_of(scene.c, 2), old);
+    tercet_node(NODE_REPLACE, 2);
+    AWAIT(cluster_store_of(scene.c, 2) != old);
 }
 END_TEST
 
@@ -417,7 +438,7 @@ int main(void)
         a_scrub_is_too_slow, maintenance_ends, a_drain_is_completed, a_drain_has_nowhere_to_go, a_drained_node_waits_for_a_repair,
         a_drained_node_keeps_a_damaged_file, the_replication_factor_is_raised, a_node_stops_during_a_change,
         an_idle_disk_has_died_before_a_replacement, an_approval_does_not_count_a_dead_disk, an_approval_does_not_count_a_hung_disk,
-        a_node_stops_as_a_replacement_begins, a_blocked_change_is_undone,
+        an_approval_repeats_the_test_and_ends_with_its_refusal, a_node_stops_as_a_replacement_begins, a_blocked_change_is_undone,
     };
 
     return cases_run("advice-nodes", tests, ARRAY_SIZE(tests));

@@ -382,13 +382,17 @@ static bool new_node_waits(struct meta_server *s, const struct request *q)
  * An idle node does not notice that its disk has died, but it does when it has to save a map. An entry that changes no setting makes a new
  * one, so the other nodes are judged after they have tried.
  */
-static bool awaits_other_nodes(struct meta_server *s, struct newcomer *c, const struct fsm_store *old)
+static void test_disks(struct meta_server *s, struct newcomer *c)
 {
-    const uint64_t waited = env_now(s->env) - c->since;
-
     if (!c->epoch && fsm_level(s->fsm) >= LEVEL_POSIX &&
         internal_propose(s, CMD_SETTINGS, &cluster_settings_schema, &(struct cluster_settings){0}, NULL, NULL) == 0)
         c->epoch = fsm_map_epoch(s->fsm) + 1;
+}
+
+static bool awaits_other_nodes(struct meta_server *s, const struct newcomer *c, const struct fsm_store *old)
+{
+    const uint64_t waited = env_now(s->env) - c->since;
+
     if (waited < LOOK_NS || (!c->epoch && fsm_level(s->fsm) >= LEVEL_POSIX))
         return true;
     for (const struct meta_store *h = s->stores; h && waited < SAVE_NS; h = h->hh.next) {
@@ -413,6 +417,7 @@ bool replacement_waits(struct meta_server *s, const struct request *q)
         return new_node_waits(s, q);
     c = newcomer_ask(s, req, false);
     describe(s, c, old, req);
+    test_disks(s, c);
     if (awaits_other_nodes(s, c, old)) {
         server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL);
         return true;
@@ -564,11 +569,16 @@ int replacement_approve(struct meta_server *s, const struct node_admin_req *req)
         return r;
     if (c->system_disk && !req->system_disk)
         return -TC_E_XDEV;
-    if (old && groups_lacking(s, old->store, false, c, NULL))
+    if (old && !(c->granted && awaits_other_nodes(s, c, old)) && groups_lacking(s, old->store, false, c, NULL)) {
+        c->granted = false; /* The command reports this refusal, so its earlier requests must not take effect later. */
         return -TC_E_QUORUM_LOST;
+    }
+    if (c->granted)
+        return 0;
     LOG_INFO("meta", "an administrator approved the replacement of a storage node", "node=%u store=%016llx endpoint=%s", req->node,
              (unsigned long long)(old ? old->store : 0), c->endpoint);
-    c->granted_at = c->granted ? c->granted_at : env_now(s->env);
+    c->granted_at = c->since = env_now(s->env);
+    c->epoch = 0; /* The last test of the other disks may be old. */
     c->granted = true;
     c->granted_for = old ? old->store : 0;
     return 0;
