@@ -23,3 +23,8 @@ uint64_t unsaved_discarded(const struct tc_client *c);
 uint64_t unsaved_untold(const struct tc_client *c);
 /* Whether there is such a file, or a lost metadata operation that no fsync has reported. */
 bool unsaved_has_untold_loss(const struct tc_client *c);
+/*
+ * Call this if the result of the tc_flush() of @f that has just failed will reach no application. A discard that it has reported then
+ * counts as untold again.
+ */
+void unsaved_flush_unheard(struct tc_file *f);

@@ -11,10 +11,12 @@
 #include <unistd.h>
 
 #include "client/mapped_stores.h"
+#include "client/unsaved.h"
 #include "common/env/takeover_memory.h"
 #include "fuse/caller.h"
 #include "fuse/last_page.h"
 #include "fuse/pinned_pages.h"
+#include "fuse/proc.h"
 #include "fuse/truncation.h"
 
 /* NULL: it is closed, as another process has done before it could say so; @req is answered. */
@@ -261,11 +263,21 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t si
 
 /* ---- the rest of an open file's life ---- */
 
+/* The kernel also closes the files of a process that exits, such as its redirected output, and then drops the result. */
+static void flush_done(void *arg, int status)
+{
+    struct fop *op = arg;
+
+    if (status < 0 && !proc_goes_on(op->tid))
+        unsaved_flush_unheard(op->file);
+    reply_status(op, status);
+}
+
 static void flush_unlocked(void *arg, int status TC_UNUSED)
 {
     struct fop *op = arg;
 
-    op->call = tc_flush(op->m->client, op->file, reply_status, op);
+    op->call = tc_flush(op->m->client, op->file, flush_done, op);
 }
 
 /* A close: a process's range locks of the inode go with any (fcntl(2)). */

@@ -386,6 +386,20 @@ bool proc_is_dying(int tid)
     return dying;
 }
 
+bool proc_goes_on(int tid)
+{
+    enum { PF_EXITING = 0x4, FIELDS_BEFORE_FLAGS = 7 };
+    char *stat;
+    const char *at = proc_read(tid, "stat", &stat) == PROC_OK ? strrchr(stat, ')') : NULL;
+    bool goes_on;
+
+    for (int i = 0; at && i < FIELDS_BEFORE_FLAGS; i++)
+        at = strchr(at + 1, ' ');
+    goes_on = at && !(strtoul(at, NULL, 10) & PF_EXITING);
+    free(stat);
+    return goes_on;
+}
+
 bool proc_program(int tid, char *out, size_t size)
 {
     char *comm;

@@ -44,5 +44,7 @@ size_t proc_threads(int tid, int **out);
 char proc_own_state(int stat_fd);
 /* Whether the thread is certainly gone or has a fatal signal pending. */
 bool proc_is_dying(int tid);
+/* Whether the thread is known to be neither exiting nor gone. */
+bool proc_goes_on(int tid);
 /* Sets @out to the name of the thread's program. If that is not known, it sets an empty string and returns false. */
 bool proc_program(int tid, char *out, size_t size);

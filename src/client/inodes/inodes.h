@@ -426,6 +426,7 @@ struct tc_file {
     bool failed;   /* its data or lock was lost to expiry: every later read and write fails (2.3) */
     bool lock_lost; /* It has failed because of a lost lock, and is still open (9.3). */
     bool mapped;   /* what is read through it is cached outside, whatever its flags say */
+    int told_discard;  /* the error with which its last flush or fsync has ended an entry of discards.h, or 0 */
     bool whole_mount;  /* tc_sync() has opened it, and not an application. */
     bool clones_whole; /* tc_clone_whole_next() */
     uint32_t prefetched_blocks; /* that it has taken over and not read yet */

@@ -43,6 +43,7 @@ int file_error(struct tc_file *f)
 {
     int error = f->error;
 
+    f->told_discard = discards_has(f->ino) ? error : 0;
     if (!error)
         return 0;
     f->error = 0;

@@ -140,6 +140,7 @@ static void flush_tick(struct tc_call *call)
     struct syncing *s = &container_of(call, struct fsync_call, call)->sync;
     int status = 0;
 
+    call->file->told_discard = 0;
     if (call->file->flags & TC_OPEN_WRITE) { /* A reader learns of errors only through fsync. */
         /* When space is short, buffered data may not fit, and nobody could be told after the close. */
         if ((call->c->link.tight || s->stage != SYNC_NONE) && sync_step(call, s, &status))

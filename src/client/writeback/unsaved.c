@@ -104,3 +104,12 @@ bool unsaved_has_untold_loss(const struct tc_client *c)
 {
     return discards_count(c) > 0 || (c->writeback && c->writeback->lost.unreported);
 }
+
+void unsaved_flush_unheard(struct tc_file *f)
+{
+    if (!f->told_discard)
+        return;
+    discards_add(f->ino, f->told_discard);
+    f->ino->unheard = f->told_discard;
+    f->told_discard = 0;
+}

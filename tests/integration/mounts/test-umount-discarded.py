@@ -4,7 +4,7 @@
 
 Each mount loses one file. Unless an application has been told, the command must fail, whatever has happened since.
 """
-import errno, fcntl, os, signal, subprocess
+import errno, fcntl, os, signal, subprocess, sys
 import suite
 import small_disks
 from cluster import Cluster, isolate_mounts, may_fail_with, need_fuse, need_root, program, sh, wait_until, write
@@ -80,8 +80,15 @@ def main():
         c.start()
         c.wait_healthy()
         plain, told, synced, busy, upgraded, outage = mounts = [c.mount(n) for n in ('plain', 'told', 'synced', 'busy', 'new', 'outage')]
-        lose_files(c, mounts, c.mount('reader'))
+        exited, closed = c.mount('exited'), c.mount('closed')
+        lose_files(c, mounts + [exited, closed], c.mount('reader'))
         umount_fails(plain)
+
+        # The kernel drops the error when it closes the output of a process that exits.
+        subprocess.run([sys.executable, '-c', 'import os; os.open(%r, os.O_WRONLY); os._exit(0)' % (exited.path + exited.lost)], check=True)
+        umount_fails(exited)
+        assert may_fail_with(errno.ENOSPC, lambda: os.close(os.open(closed.path + closed.lost, os.O_WRONLY)))
+        assert tercet('umount', closed.path) == (0, '') and closed.proc.wait(60) == 0
 
         assert reports_full(told.path + told.lost, os.fsync)
         assert tercet('umount', told.path) == (0, '') and told.proc.wait(60) == 0
