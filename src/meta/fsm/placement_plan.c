@@ -24,6 +24,8 @@ uint32_t planner_pick_among(const struct planner *p, uint32_t role, const uint32
             continue;
         if ((role != ANY_ROLE && p->t->stores[i].role != role) || has(set, p->t->n, i))
             continue;
+        if (role == PLACEMENT_FULL && p->t->stores[i].exhausted)
+            continue;
         sh = shared(p, set, place, i);
         if (best == NOBODY || sh < best_shared || (sh == best_shared && better(p, i, best))) {
             best = i;
