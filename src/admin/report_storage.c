@@ -13,9 +13,11 @@
 
 const char *report_replace_disk(struct report *r, const struct status_node *n)
 {
+    const bool usual = !r->m.config || strcmp(r->m.config->path, CONFIG_PATH_DEFAULT) == 0; /* The systemd units read no other. */
     char host[HOST_MAX_BYTES];
 
-    return report_text(r, "mount a new one, and run `tercet node replace %u DIR` on %s with its mount point", n->node,
+    return report_text(r, "mount a new one, and run `tercet node replace %u DIR%s` on %s with its mount point", n->node,
+                       usual ? "" : report_text(r, " --no-systemd --config=%s", report_quote(r, r->m.config->path)),
                        report_host(n->endpoint, host));
 }
 

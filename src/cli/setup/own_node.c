@@ -1,15 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The steps that the commands for a storage node of this host share (see setup.h). */
 #include <inttypes.h>
+#include <unistd.h>
 
 #include "cli/setup/setup.h"
+
+/* Returns the directory of the configuration if the node's PID file is below it, as in the cluster of `tools/quickstart`, or NULL. */
+static const char *state_beside_config(const char *conf, uint32_t id)
+{
+    const char *name = strrchr(conf, '/'), *dir = cli_keep(tc_asprintf("%.*s", name ? (int)(name - conf) : 0, conf));
+
+    return *dir == '/' && access(cli_keep(tc_asprintf("%s/run/storage-%" PRIu32 ".pid", dir, id)), F_OK) == 0 ? dir : NULL;
+}
 
 int own_node_find(struct context *c, struct setup *s, uint32_t id, const struct config **ret_config, const struct config_node **ret_node)
 {
     static struct config *config; /* It lasts until the process exits. */
     char err[600];
-    int status = setup_begin(s, c);
+    int status;
 
+    s->state = s->state ? s->state : state_beside_config(c->cli->config_path, id);
+    status = setup_begin(s, c);
     if (status != 0)
         return status;
     if (config_load(s->conf, &config, err, sizeof err) < 0)
