@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "admin/leader.h"
+#include "common/wire/clients.h"
 #include "namespace/rules.h"
 
 struct share {
@@ -117,6 +118,8 @@ int share_get(struct fiber *f, struct tool_members *m, const char *path, uint64_
         }
         if (r < 0)
             r = failed(r, text, size, path, above);
+    } else if (r == -TC_E_LIMIT) {
+        snprintf(text, size, "the cluster already has %u clients, and this command needs a session too", CLIENT_SESSIONS_MAX);
     } else {
         r = failed(r, text, size, path, path);
     }

@@ -254,7 +254,7 @@ static void fail_open(struct daemon *d, int status)
         what = tc_asprintf("cannot reach the metadata leader (%s)", answers);
         break;
     case -TC_E_LIMIT:
-        what = tc_asprintf("the cluster already has %u clients; unmount some, or end their sessions with `tercet client evict`",
+        what = tc_asprintf("the cluster already has %u clients; unmount some, or evict those that `tercet client list` shows as silent",
                            CLIENT_SESSIONS_MAX);
         break;
     default:
