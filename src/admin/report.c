@@ -194,6 +194,17 @@ static const char *with_standby(struct report *r, const char *otherwise)
     return otherwise;
 }
 
+static const char *risk_action(struct report *r)
+{
+    STATUS_FOREACH(l, r->leader->layouts) {
+        const char *spread = r->tolerance.crowded_holders ? report_spread_disks(r, l) : NULL;
+
+        if (spread)
+            return report_text(r, "%s, and give the storage nodes of each server the same `zone`", spread);
+    }
+    return r->tolerance.cause == PROBLEM_TOO_FEW_SERVERS ? with_standby(r, r->tolerance.action) : r->tolerance.action;
+}
+
 static void check_cluster(struct report *r)
 {
     const struct meta_status *leader = r->leader;
@@ -204,7 +215,7 @@ static void check_cluster(struct report *r)
     if (r->tolerance.level == TOLERANCE_AT_RISK) {
         struct status_problem *p = problem_add(r, PROBLEM_AT_RISK, r->tolerance.node, "%s", r->tolerance.text);
 
-        p->cure = r->tolerance.cause == PROBLEM_TOO_FEW_SERVERS ? with_standby(r, r->tolerance.action) : r->tolerance.action;
+        p->cure = risk_action(r);
         p->subject.kind = r->tolerance.node ? SUBJECT_STORAGE : SUBJECT_CLUSTER;
     }
     check_clients(r);

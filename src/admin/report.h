@@ -100,6 +100,8 @@ json_t *report_same_address(struct report *r);
 void report_space(struct report *r);
 /* CURE_CLASS_DISKS, with the servers and sizes if the class has disks of its own. */
 const char *report_class_disks(struct report *r, const struct status_class *c);
+/* An action that names the disks over which the fragments of @l can be spread, or NULL. Only a class with disks of its own gets one. */
+const char *report_spread_disks(struct report *r, const struct status_layout *l);
 void report_clocks(struct report *r);
 /* The list `clocks` of the document. The caller releases it. */
 json_t *report_clocks_json(const struct report *r);

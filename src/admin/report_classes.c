@@ -64,6 +64,7 @@ static void check_promise(struct report *r, const struct status_layout *l, bool 
     const struct survival survives = survival_from_status(&l->survives), promised = survival_from_status(&l->promised);
     const enum domain_level level = survival_shortfall(survives, promised);
     const uint32_t survived = survival_level(survives, level);
+    const char *spread = down ? NULL : report_spread_disks(r, l);
     struct status_problem *p;
 
     if (!l->survives.present || level == DOMAIN_LEVELS || !*l->name || (l->closed && l->has.stored && !l->stored))
@@ -75,8 +76,8 @@ static void check_promise(struct report *r, const struct status_layout *l, bool 
     if (r->leader->holder_groups.moving && !down)
         p->cure = "no action is needed while its holder groups are moving; do not stop any machine until then";
     else
-        p->cure = report_text(r, "%s" CURE_SPREAD "; or accept it with `tercet class edit %s --survive=%u`",
-                              down ? CURE_NODES_DOWN ", and " : "", l->name, survived);
+        p->cure = report_text(r, "%s%s; or accept it with `tercet class edit %s --survive=%u`",
+                              down ? CURE_NODES_DOWN ", and " : "", spread ? spread : CURE_SPREAD, l->name, survived);
 }
 
 void report_classes(struct report *r)

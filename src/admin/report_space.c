@@ -124,6 +124,44 @@ const char *report_class_disks(struct report *r, const struct status_class *c)
                           : CURE_CLASS_DISKS;
 }
 
+static int by_groups(const void *a, const void *b)
+{
+    const double x = ((const struct class_server *)a)->groups, y = ((const struct class_server *)b)->groups;
+
+    return (x > y) - (x < y);
+}
+
+/* The new disks alone can take what the crowded servers have beyond their share, whatever free space the others have left. */
+const char *report_spread_disks(struct report *r, const struct status_layout *l)
+{
+    struct class_server *servers;
+    struct status_growth growth = {0};
+    double groups = 0, bytes = 0, excess = 0, share;
+    unsigned n;
+
+    if (!l->m || !*l->disks || !*r->leader->default_disks || strcmp(l->disks, r->leader->default_disks) == 0)
+        return NULL;
+    servers = status_keep(&r->pool, tc_calloc(r->leader->nodes.n + 1, sizeof(*servers)));
+    n = find_class_servers(r->leader, l->disks, servers);
+    qsort(servers, n, sizeof(*servers), by_groups);
+    for (const struct class_server *s = servers; s < servers + n; s++) {
+        groups += s->groups;
+        bytes += s->taken;
+    }
+    share = groups * MAX(l->m / MAX(survival_level(survival_from_status(&l->promised), DOMAIN_ZONE), 1u), 1u) / (l->k + l->m);
+    for (const struct class_server *s = servers; s < servers + n; s++)
+        excess += MAX(s->groups - share, 0.0);
+    for (const struct class_server *s = servers; s < servers + n && s->groups < share && excess >= 1; s++) {
+        const double taken_over = MIN(excess, share - s->groups), size = bytes * taken_over / groups / FILL_TARGET;
+
+        *STATUS_APPEND(&r->pool, growth.disks) = (struct status_disk){.beside = s->node, .bytes = (uint64_t)MIN(size, 0x1p62)};
+        excess -= taken_over;
+    }
+    return growth.disks.n && excess < 1 ? report_text(r, "to spread the fragments, " CURE_CLASS_DISKS_START ", of at least %s, with "
+                                                      "`tercet join`", list_disks(r, &growth))
+                                        : NULL;
+}
+
 /* Whether so many nodes are full or down that some write finds no quorum. */
 static bool writes_fail(const struct meta_status *leader)
 {

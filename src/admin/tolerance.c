@@ -138,6 +138,7 @@ static void describe_holders(const struct topology *t, struct tolerance *v)
         return;
     }
     append(v, "some holder groups %s", t->holder_missing ? "have lost a node" : "have more nodes on one machine than their code can lose");
+    v->crowded_holders = !t->holder_missing;
     v->cause = t->holder_missing ? PROBLEM_UNKNOWN : PROBLEM_ZONES_MISSING;
     v->action = "add disks of the kind that their class uses to the servers that have the fewest, and give the storage nodes of each "
                 "server the same `zone`";

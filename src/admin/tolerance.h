@@ -28,6 +28,7 @@ enum tolerance_level {
 struct tolerance {
     enum tolerance_level level;
     bool settling;    /* the risk should pass without intervention, because daemons are catching up */
+    bool crowded_holders; /* The risk is that too many fragments share a machine. */
     bool zone_at_risk; /* any one machine can fail, but not every zone of several machines; the text names it */
     char text[512];   /* for people: a clause without a full stop */
     const char *action; /* the suggested action, or "" */
