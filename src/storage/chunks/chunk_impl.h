@@ -209,7 +209,6 @@ struct watch {
     struct vfs_device_counts seen; /* what they said last ... */
     uint64_t seen_at;              /* ... at this time */
     struct env_timer idle_timer;
-    bool active;     /* something other than a probe has ended since that timer fired last */
     bool idle_probe; /* the read probe in flight was started by that timer */
     bool dead;       /* its result: the block could be neither read nor rewritten */
 };

@@ -21,7 +21,8 @@
  * statistics tell it from a hung one: requests that the block device completes for anybody count like a probe that ended.
  *
  * An idle node writes nothing. It reads the probe block every IDLE_NS, so that a dead disk does not pass for a replica until
- * somebody needs it. Nobody waits for that read, so it is given OWN_NS, which is enough for a drive to spin up.
+ * somebody needs it. Nobody waits for that read, so it is given OWN_NS, which is enough for a drive to spin up. Other work
+ * only delays it until the next pause, because that work may be a repair whose reads all fail.
  *
  * A fast device has a watch of its own, so that progress on one device cannot hide that the other one hangs.
  *
@@ -43,6 +44,7 @@
 #define OWN_NS (15 * NS_PER_S)
 #define SLOW_FOR_NS (120 * NS_PER_S)
 #define IDLE_NS (30 * NS_PER_S)
+#define BUSY_NS (1100 * NS_PER_MS) /* The idle probe looks for a pause this often, and out of step with periodic work. */
 #define PROBE_BYTES (2 * DISK_ALIGN)
 
 /* ---- the clock --------------------------------------------------------------------------------------------- */
@@ -181,10 +183,8 @@ static void ended(struct watch *w, struct watch_kind *k, bool probe)
     if (t >= OTHER_NS)
         k->long_at = w->clock;
     k->ended_at = w->clock;
-    if (!probe) {
+    if (!probe)
         k->own_at = w->clock;
-        w->active = true;
-    }
     if (w->hangs)
         judge(w);
 }
@@ -294,12 +294,15 @@ static void idle_fire(struct env_timer *t)
 {
     struct watch *w = container_of(t, struct watch, idle_timer);
 
-    if (!w->active && !w->cs->disk_error && !env_timer_armed(&w->timer)) {
+    if (env_timer_armed(&w->timer)) {
+        env_timer_set(w->cs->env, t, env_now(w->cs->env) + BUSY_NS);
+        return;
+    }
+    if (!w->cs->disk_error) {
         look(w);
         probe(w, &w->kinds[WATCH_FILES], true);
         env_timer_set(w->cs->env, &w->timer, w->last + LOOK_NS);
     }
-    w->active = false;
     env_timer_set(w->cs->env, t, env_now(w->cs->env) + IDLE_NS);
 }
 
