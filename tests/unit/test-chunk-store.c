@@ -785,6 +785,27 @@ static int files_of(struct life *l)
     return n;
 }
 
+/* Only the index records the numbers that merges give to files, and the replay gives the second chunk another one. */
+START_TEST(orphans_of_the_first_merges)
+{
+    struct life *l = life_new(6);
+
+    pgs = 1;
+    ck_assert_int_eq(start_store(l, 0), 0);
+    for (uint32_t c = 0; c < 2; c++) {
+        ck_assert_int_eq(write_one(l, c, 128, 1, 1, 1, 0), 0);
+        sim_run_until(l->at.sim, sim_now(l->at.sim) + 20 * NS_PER_S);
+    }
+    ck_assert_int_eq(files_of(l), 2);
+    ck_assert_int_eq(write_one(l, 0, 128, 1, 1, 2, WRITE_ZERO), 0);
+    lone_store_stop(&l->at);
+    ck_assert_int_eq(start_store(l, 0), 0);
+    sim_run_until(l->at.sim, sim_now(l->at.sim) + 60 * NS_PER_S);
+    ck_assert_int_eq(files_of(l), 1);
+    life_free(l);
+}
+END_TEST
+
 /* There are more names than the memory for one listing holds. */
 START_TEST(many_orphans)
 {
@@ -1179,6 +1200,7 @@ int main(void)
     tcase_add_test(t, listed_while_merged);
     tcase_add_test(t, compared_while_written);
     tcase_add_test(t, orphans);
+    tcase_add_test(t, orphans_of_the_first_merges);
     tcase_add_test(t, many_orphans);
     tcase_add_test(t, old_orphans_wait_for_a_scrub);
     tcase_add_test(t, changed_index_is_bounded);

@@ -301,6 +301,7 @@ struct chunk_store {
     uint64_t merge_after; /* none begins before: the last one failed */
     bool checkpoint_wanted;
     bool index_wanted;    /* It is wanted even if the journal has nothing new. */
+    bool merge_has_numbered; /* A merge has given out a file number since the start. */
     bool checkpoint_late; /* It was requested after the current merge began, which lacks the changes made since. */
     bool packed_deleted; /* Blocks were deleted from the index since its last flush, which is what frees their space. */
     uint64_t flushed; /* position of the last flush */

@@ -241,6 +241,8 @@ static void file_start(struct merge *m, struct chunk *c)
     mf = tc_calloc(1, sizeof(*mf) + c->n_pend * sizeof(struct merge_block));
     if (!c->file) {
         c->file = ++cs->file_last;
+        if (!cs->merge_has_numbered) /* Until the index has one of these numbers, the sweep after a crash would spare their files. */
+            cs->checkpoint_wanted = cs->merge_has_numbered = true;
         if (cs->n_stubs && chunk_stubs(c)) /* After a crash, the number may be that of the file which the seal was to delete. */
             holes_note(cs, c);
     }
