@@ -133,7 +133,7 @@ START_TEST(fewer_replicas)
 }
 END_TEST
 
-/* The node that stays would notice that its disk no longer reads. */
+/* The node that stays would notice that its chunk has become corrupt. */
 START_TEST(nothing_is_read_twice)
 {
     struct scene s = {0};
@@ -141,12 +141,13 @@ START_TEST(nothing_is_read_twice)
     start(&s);
     lower_to_one(&s);
     for (unsigned i = 0; i < 3; i++)
-        sim_disk_break(sim_node_disk(s.c->stores[i].node), SIM_DISK_READ, -TC_E_IO);
+        corrupt(&s.c->stores[i]);
     scene_run(&s, DROP_MS);
     for (unsigned i = 0; i < 3; i++) {
         ck_assert_uint_eq(stats_of(&s.c->stores[i]).chunks, is_member(&s.c->stores[i], s.ino));
-        ck_assert_uint_eq(stats_of(&s.c->stores[i]).unreadable, 0);
-        sim_disk_break(sim_node_disk(s.c->stores[i].node), SIM_DISK_READ, 0);
+        ck_assert_uint_eq(stats_of(&s.c->stores[i]).corrupt, 0);
+        if (is_member(&s.c->stores[i], s.ino))
+            corrupt(&s.c->stores[i]); /* This flips the bit back. */
     }
     expect_file(&s);
 }
