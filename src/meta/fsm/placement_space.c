@@ -204,18 +204,20 @@ static double replica_bytes(const struct space_node *node)
 
 /*
  * Each node's data, divided by its fraction of the groups, is an estimate of all data. Incomplete nodes give only lower bounds, of which
- * that of the largest node is the most reliable. While data moves, any node may also have groups that it is joining or has left.
+ * that of the largest node is the most reliable. While data moves, any node may also have groups that it is joining or has left, but
+ * none has more than all data.
  */
 static double stored(const struct space *s, bool moving)
 {
     const struct space_node *largest = NULL;
-    double used = 0, held = 0, lowest = INFINITY, lowest_bound = INFINITY;
+    double used = 0, held = 0, lowest = INFINITY, lowest_bound = INFINITY, most = 0;
 
     for (uint32_t i = 0; i < s->n_stores; i++) {
         const struct space_node *node = &s->nodes[i];
 
         if (!node->total || !s->stores[i].alive || node->held == 0)
             continue;
+        most = fmax(most, replica_bytes(node));
         if (node->incomplete) {
             largest = largest && replica_bytes(largest) > replica_bytes(node) ? largest : node;
             lowest_bound = fmin(lowest_bound, replica_bytes(node) / node->held);
@@ -226,7 +228,7 @@ static double stored(const struct space *s, bool moving)
         lowest = fmin(lowest, replica_bytes(node) / node->held);
     }
     if (moving && held > 0)
-        return s->cost * fmax(lowest, largest ? lowest_bound : 0);
+        return s->cost * fmax(fmax(lowest, largest ? lowest_bound : 0), most);
     return s->cost * fmax(held > 0 ? used / held : 0, largest ? replica_bytes(largest) / largest->held : 0);
 }
 
