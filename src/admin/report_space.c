@@ -137,7 +137,7 @@ const char *report_spread_disks(struct report *r, const struct status_layout *l)
     struct class_server *servers;
     struct status_growth growth = {0};
     double groups = 0, bytes = 0, excess = 0, share;
-    unsigned n;
+    unsigned n, per_server;
 
     if (!l->m || !*l->disks || !*r->leader->default_disks || strcmp(l->disks, r->leader->default_disks) == 0)
         return NULL;
@@ -148,7 +148,8 @@ const char *report_spread_disks(struct report *r, const struct status_layout *l)
         groups += s->groups;
         bytes += s->taken;
     }
-    share = groups * MAX(l->m / MAX(survival_level(survival_from_status(&l->promised), DOMAIN_ZONE), 1u), 1u) / (l->k + l->m);
+    per_server = MAX(l->m / MAX(survival_level(survival_from_status(&l->promised), DOMAIN_ZONE), 1u), 1u);
+    share = groups * per_server / (l->k + l->m);
     for (const struct class_server *s = servers; s < servers + n; s++)
         excess += MAX(s->groups - share, 0.0);
     for (const struct class_server *s = servers; s < servers + n && s->groups < share && excess >= 1; s++) {
