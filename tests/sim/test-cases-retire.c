@@ -145,6 +145,7 @@ START_TEST(nothing_is_read_twice)
     scene_run(&s, DROP_MS);
     for (unsigned i = 0; i < 3; i++) {
         ck_assert_uint_eq(stats_of(&s.c->stores[i]).chunks, is_member(&s.c->stores[i], s.ino));
+        ck_assert_uint_eq(stats_of(&s.c->stores[i]).unreadable, 0);
         ck_assert_uint_eq(stats_of(&s.c->stores[i]).corrupt, 0);
         if (is_member(&s.c->stores[i], s.ino))
             corrupt(&s.c->stores[i]); /* This flips the bit back. */

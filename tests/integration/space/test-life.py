@@ -148,7 +148,7 @@ def lose_disk(d):
     d.advice('the disk of storage node 1 .* full')
     d.delete(d.advice('the cluster is .* full'))
     wait_until('the rebuild completes', lambda: not d.status('m1')['pgs']['moving'], 120, 0.5)
-    assert 'mount a new one, and run `tercet node replace %d DIR' % lost in d.advice('storage node %d .* is down' % lost)
+    assert 'mount a new one, and run `tercet node replace %d DIR`' % lost in d.advice('storage node %d .* is down' % lost)
     d['m1'].mount_disk(d.ext4(500), '/srv/disk2')
     d['m1'].sh('tercet node replace %d /srv/disk2' % lost)
     d.is_well()
