@@ -12,7 +12,7 @@ struct node node_of(const struct attr *a)
                          .ctime = a->ctime, .btime = a->btime, .file = a->file ? a->file : a->ino, .epoch = a->epoch, .change = a->change,
                          .mode = a->mode, .nlink = a->nlink, .uid = a->uid, .gid = a->gid, .xattrs = a->xattrs, .named = a->named,
                          .version = a->version, .versioned_since = a->versioned_since, .versioning = a->versioning, .lock = a->lock,
-                         .retain_until = a->retain_until};
+                         .retain_until = a->retain_until, .absent_from = a->absent_from, .absent_to = a->absent_to};
 }
 
 struct expected node_expected(const struct node *node)

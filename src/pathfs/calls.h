@@ -18,7 +18,7 @@ struct node {
     uint64_t ino, size, blocks, rdev, atime, mtime, ctime, btime;
     uint64_t file; /* the inode number, which for a file in a snapshot is that of the original */
     uint64_t epoch, change;
-    uint64_t named, version, versioned_since, retain_until;
+    uint64_t named, version, versioned_since, retain_until, absent_from, absent_to;
     uint32_t mode, nlink, uid, gid, xattrs, versioning, lock;
 };
 

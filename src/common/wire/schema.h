@@ -269,7 +269,9 @@ enum data_state { DATA_CLEAN = 0, DATA_SETTLED = 1, DATA_UNCLEAN = 2, DATA_UNSIZ
     F(u64, versioned_since, 28, false)                                                         \
     F(u32, versioning, 29, false) /* of a directory: enum versioning_state */                  \
     F(u32, lock, 30, false)       /* enum lock_flags */                                        \
-    F(u64, retain_until, 31, false)
+    F(u64, retain_until, 31, false)                                                            \
+    F(u64, absent_from, 32, false) /* It was deleted or noncurrent between these two times, and then restored; LEVEL_POSIX */ \
+    F(u64, absent_to, 33, false)
 WIRE_DECLARE(attr, ATTR)
 
 /* Of a file, these describe its lock. Of a directory, the first two give the mode of its default retention (PROTOCOL 21). */
@@ -630,6 +632,7 @@ WIRE_DECLARE(deleter, DELETER)
     F(ino, closed, 7, false) /* the file, if the sender knows that it does not have it open (15.9) */ \
     F(boolean, written, 8, false) /* the sender may have uncommitted data in the file, and writes it out for the trash (14.3) */ \
     F(u64, size, 9, false)        /* with written: the size including that data, if the sender knows it */ \
+    F(boolean, hot_journal, 10, false) /* It is an SQLite journal whose database the sender has not locked (14.4). */ \
     S(deleter, deleter, 20, false)                                                             \
     S(guard, guard, 21, false)
 WIRE_DECLARE(unlink_req, UNLINK_REQ)
@@ -648,6 +651,7 @@ WIRE_DECLARE(unlink_req, UNLINK_REQ)
     F(ino, closed, 11, false)          /* what is replaced, as in UNLINK */                    \
     F(boolean, written, 12, false)     /* likewise */                                          \
     F(u64, size, 13, false)                                                                    \
+    F(boolean, publishes, 14, false)   /* Fail with NOLCK if the file would have to become a version (20.2). */ \
     S(deleter, deleter, 20, false)                                                             \
     S(guard, guard, 21, false)
 WIRE_DECLARE(rename_req, RENAME_REQ)
@@ -1092,7 +1096,8 @@ WIRE_DECLARE(trash_req, TRASH_REQ)
     F(u64, names, 3, false)  /* that this request brought back, or dropped */               \
     F(u64, id, 4, false)     /* DROP with a name: the new trash entry */                       \
     F(boolean, newest, 5, false)  /* RESTORE: the newest entry of each name is restored, as from LEVEL_RETENTION on */ \
-    F(u64, quotas_lost, 6, false) /* RESTORE: directories restored without their quota, because of QUOTAS_MAX */
+    F(u64, quotas_lost, 6, false) /* RESTORE: directories restored without their quota, because of QUOTAS_MAX */ \
+    F(u64, protections_lost, 7, false) /* RESTORE: directories that are no longer versioned or write-once (14.4) */
 WIRE_DECLARE(trash_res, TRASH_RES)
 
 #define TRASH_LIST_REQ(F, S, L)                                                                \
@@ -1125,6 +1130,9 @@ WIRE_DECLARE(trash_list_req, TRASH_LIST_REQ)
     F(u64, btime, 14, false)                                                                   \
     F(boolean, whole, 15, false) /* a directory that still has its entries: see trash_list_req.inside */ \
     F(boolean, replaced, 16, false) /* with here: a previous version of the file that has this name now */ \
+    F(u64, superseded, 17, false)   /* It is a deleted version of a bucket, which stopped being current at this time (20.2) ... */ \
+    F(u64, version_time, 18, false) /* ... and had this time as a version. */                  \
+    F(boolean, hot_journal, 19, false) /* as in unlink_req */                                  \
     S(deleter, deleter, 20, false)
 WIRE_DECLARE(trash_item, TRASH_ITEM)
 #define TRASH_LIST_RES(F, S, L)                                                                \

@@ -49,7 +49,11 @@ WIRE_DECLARE(diff_entry, DIFF_ENTRY)
     F(boolean, own_keys, 9, false)                                                             \
     F(boolean, versioned, 10, false) /* DIFF_SETTINGS: it is a versioned directory, or it is the top and lies in one */ \
     F(str, class_name, 11, false)    /* its storage class, if it or an ancestor was given one */ \
-    F(boolean, own_class, 12, false)
+    F(boolean, own_class, 12, false)                                                           \
+    F(u32, versioning, 13, false)    /* its own enum versioning_state */                       \
+    F(u32, lock, 14, false)          /* its own enum lock_flags, with the default retention and the idle time in seconds */ \
+    F(u64, retain_for, 15, false)                                                              \
+    F(u64, lock_idle, 16, false)
 WIRE_DECLARE(dir_settings, DIR_SETTINGS)
 
 #define SNAPSHOT_DIFF_RES(F, S, L)                                                             \

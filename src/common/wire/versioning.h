@@ -37,12 +37,17 @@ enum versioning_op {
      * user's. ACCES: the user may not replace the file. OPNOTSUPP: it cannot be cloned.
      */
     VERSIONING_RESTORE = 5,
+    /*
+     * Makes the file at the key a version with the default retention, unless it is one already. Only root and its owner may ask for that.
+     * BUSY: the file is unclean. MLINK: it has other names. VERSION: the feature level is below LEVEL_POSIX.
+     */
+    VERSIONING_KEEP = 6,
 };
 
 #define VERSIONING_REQ(F, S, L)                                                                \
     S(req_ctx, ctx, 1, true)                                                                   \
     F(u32, op, 2, true)                                                                        \
-    F(ino, bucket, 3, true)                                                                    \
+    F(ino, bucket, 3, true)          /* From LEVEL_POSIX, it may be any directory in the tree. The key is relative to it. */ \
     F(str, key, 4, false)                                                                      \
     F(ino, dir, 5, false)            /* the key's parent directory, or 0 if that does not exist */ \
     F(str, name, 6, false)           /* the key's last component */                            \
@@ -59,13 +64,14 @@ enum versioning_op {
     F(u32, lock, 17, false)          /* PUT: enum lock_flags */                                \
     F(u64, retain_until, 18, false)  /* PUT: 0 for the bucket's default retention */           \
     F(boolean, bypass_governance, 19, false) /* DROP */                                        \
-    F(u32, uid, 30, false)           /* RESTORE: the caller, as in trash_req */                \
+    F(u32, uid, 30, false)           /* RESTORE, KEEP: the caller, as in trash_req */          \
     F(u64s, groups, 31, false)
 WIRE_DECLARE(versioning_req, VERSIONING_REQ)
 
 #define VERSIONING_RES(F, S, L)                                                                \
     F(u64, id, 1, false) /* of the version or marker that was added or deleted */              \
-    F(boolean, marker, 2, false)
+    F(boolean, marker, 2, false)                                                               \
+    F(boolean, closed, 3, false) /* The file that became current has lost permissions, because its directory is more open (20.7). */
 WIRE_DECLARE(versioning_res, VERSIONING_RES)
 
 /*
@@ -93,7 +99,8 @@ WIRE_DECLARE(version_list_req, VERSION_LIST_REQ)
     F(u64, superseded, 4, false) /* when it stopped being the newest row of its key, or 0 */   \
     F(boolean, oldest, 5, false)                                                               \
     S(attr, attr, 6, false)      /* absent for a delete marker */                              \
-    F(bin, xattr, 7, false)
+    F(bin, xattr, 7, false)                                                                    \
+    F(u64, gap_from, 8, false)   /* Unless it is 0, versions between this time and this row have been deleted. */
 WIRE_DECLARE(version_item, VERSION_ITEM)
 
 #define VERSION_LIST_RES(F, S, L)                                                              \

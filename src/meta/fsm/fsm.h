@@ -225,8 +225,9 @@ struct fsm_trash {
     uint64_t ino;
     uint32_t mode; /* S_IFMT bits */
     uint64_t removed, until, session, files, bytes;
+    uint64_t superseded, version_time; /* as in trash_item */
     struct wire_str name; /* borrowed from the row */
-    bool has_deleter;
+    bool has_deleter, hot_journal;
     struct deleter deleter; /* its name is borrowed too */
 };
 bool fsm_trashed(struct fsm *f, uint64_t ino); /* some removed name of it is kept */

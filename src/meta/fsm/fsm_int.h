@@ -159,7 +159,12 @@ struct dir_shortcut {
     X(21, revoked_incarnation) /* its first incarnation that does not rely on that lease */ \
     X(22, revoked_grant)       /* the change number of the entry that had granted it */ \
     X(23, revoked_changes)     /* what other sessions have changed since */ \
-    X(24, deleted_class)       /* a deleted directory: the storage class that it had inherited */
+    X(24, deleted_class)       /* a deleted directory: the storage class that it had inherited */ \
+    X(25, barrier)             /* a noncurrent version: identifies the directories that restricted access to it (PROTOCOL 20.7) */ \
+    X(26, absent_from)         /* as in struct attr */ \
+    X(27, absent_to) \
+    X(28, former_versioning)   /* a directory that is deleted, or is being restored: its `versioning` and `lock` until then */ \
+    X(29, former_lock)
 #define INODE_EXTENSION_MEMBER(tag, member) uint64_t member;
 
 struct inode {
@@ -577,6 +582,8 @@ struct deletion {
     bool tree;         /* the inode is a directory that enters the trash with all its entries ... */
     uint64_t until;    /* ... and expires at this time */
     uint64_t earlier;  /* the time at which it was deleted with its tree, which is being dismantled now; otherwise 0 */
+    uint64_t superseded, version_time; /* as in trash_item */
+    bool hot_journal;                  /* see unlink_req */
     const struct deleter *by; /* NULL: not known */
 };
 /* The value for deletion.by, from a request with the field `deleter`. */

@@ -114,6 +114,11 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
         t.removed = how->earlier;
         t.session = 0;
     }
+    if (fsm_level(f) >= LEVEL_POSIX) {
+        t.superseded = how->superseded;
+        t.version_time = how->version_time;
+        t.hot_journal = how->hot_journal;
+    }
     t.id = ++f->trash_id;
     t.until = MAX(retention_end(f, keep), holds ? contents : 0); /* A directory does not expire before its contents. */
     set_deleter(f, &t, how->by);

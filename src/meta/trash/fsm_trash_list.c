@@ -349,7 +349,8 @@ static void add(struct looking *l, const struct fsm_trash *t, struct wire_str pa
     *it = (struct trash_item){.dir = t->dir, .id = t->id, .ino = t->ino, .mode = in->mode, .name = copy_str(l->a, t->name), .path = path,
                               .removed = t->removed, .until = t->until, .files = S_ISDIR(in->mode) ? t->files : 0, .bytes = t->bytes,
                               .by = s ? copy_str(l->a, wire_str_of(s->shown)) : (struct wire_str){0}, .uid = in->uid, .mtime = in->mtime,
-                              .btime = in->btime, .has_deleter = t->has_deleter, .deleter.uid = t->deleter.uid};
+                              .btime = in->btime, .has_deleter = t->has_deleter, .deleter.uid = t->deleter.uid,
+                              .superseded = t->superseded, .version_time = t->version_time, .hot_journal = t->hot_journal};
     if (t->deleter.user.n)
         it->deleter.user = copy_str(l->a, t->deleter.user);
     if (S_ISREG(in->mode)) {

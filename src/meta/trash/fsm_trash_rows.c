@@ -21,16 +21,19 @@ struct key key_trash(enum trash_rows rows, uint64_t a, uint64_t b)
 
 /* ---- trash entries ---- */
 
+/* From LEVEL_POSIX, these bits follow the four of the file type. The times of a deleted version follow the other numbers. */
+enum { ROW_TYPE = 15, ROW_VERSION = 16, ROW_HOT_JOURNAL = 32 };
+
 void trash_put(struct fsm *f, const struct fsm_trash *t)
 {
-    const uint64_t words[] = {t->ino, t->removed, t->until, t->session, t->files, t->bytes};
+    const uint64_t words[] = {t->ino, t->removed, t->until, t->session, t->files, t->bytes, t->superseded, t->version_time};
     uint8_t row[2 + sizeof(words) + NAME_LEN_MAX + 1 + 4 + DELETER_NAME_MAX];
     struct rowbuf b = {row, row + sizeof(row), false};
     uint64_t dir = htobe64(t->dir);
 
     put_u8(&b, FSM_FORMAT_VERSION);
-    put_u8(&b, (uint8_t)((t->mode & S_IFMT) >> 12));
-    for (size_t i = 0; i < ARRAY_SIZE(words); i++)
+    put_u8(&b, (uint8_t)((t->mode & S_IFMT) >> 12 | (t->superseded ? ROW_VERSION : 0) | (t->hot_journal ? ROW_HOT_JOURNAL : 0)));
+    for (size_t i = 0; i < ARRAY_SIZE(words) - (t->superseded ? 0 : 2); i++)
         put_u64(&b, words[i]);
     put_bytes(&b, t->name.p, t->name.n);
     if (t->has_deleter) { /* a name cannot contain a NUL byte */
@@ -57,11 +60,15 @@ bool trash_decode(struct slice row, struct fsm_trash *ret)
 {
     uint64_t *const words[] = {&ret->ino, &ret->removed, &ret->until, &ret->session, &ret->files, &ret->bytes};
     struct rowget g = rowget_of(row);
-    uint8_t version = get_u8(&g);
+    const uint8_t version = get_u8(&g);
+    const uint8_t bits = get_u8(&g);
 
-    ret->mode = (uint32_t)get_u8(&g) << 12;
+    ret->mode = (uint32_t)(bits & ROW_TYPE) << 12;
+    ret->hot_journal = bits & ROW_HOT_JOURNAL;
     for (size_t i = 0; i < ARRAY_SIZE(words); i++)
         *words[i] = get_u64(&g);
+    ret->superseded = bits & ROW_VERSION ? get_u64(&g) : 0;
+    ret->version_time = bits & ROW_VERSION ? get_u64(&g) : 0;
     ret->name = (struct wire_str){(const char *)g.p, g.bad ? 0 : (uint32_t)strnlen((const char *)g.p, (size_t)(g.end - g.p))};
     ret->has_deleter = !g.bad && g.p + ret->name.n < g.end;
     ret->deleter = (struct deleter){0};
