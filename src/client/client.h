@@ -232,7 +232,9 @@ struct tc_call *tc_rename(struct tc_client *c, uint64_t parent, const char *name
                           const char *new_name, uint32_t flags, tc_status_fn *fn, void *arg);
 /* The same, but they fail with CHANGED unless @name satisfies @expect and @new_name satisfies @expect_new (PROTOCOL 9.6). The conditions
  * are copied, and NULL means none. A leader of a release without LEVEL_EXPECT ignores them.
- * @by, which is copied too and may be NULL, is recorded in the trash as the user who deleted or replaced the file. */
+ * @by, which is copied too and may be NULL, is recorded in the trash as the user who deleted or replaced the file.
+ * With TC_RENAME_PUBLISH among the @flags, a rename fails with NOLCK if the file would have to become a version (PROTOCOL 20.2). */
+#define TC_RENAME_PUBLISH (1U << 16)
 struct tc_call *tc_unlink_if(struct tc_client *c, uint64_t parent, const char *name, bool dir, const struct expected *expect,
                              const struct deleter *by, tc_status_fn *fn, void *arg);
 struct tc_call *tc_rename_if(struct tc_client *c, uint64_t parent, const char *name, uint64_t new_parent, const char *new_name,

@@ -404,6 +404,7 @@ struct rename_call {
     struct inode *to; /* pinned */
     char *new_name;
     uint32_t flags; /* of renameat2(2) */
+    bool publishes;
     struct condition only, only_new;
     struct author by;
     struct outside_dentry guarded;
@@ -519,7 +520,7 @@ static void rename_send(struct rename_call *mv)
     struct inode *from = mv->call.ino;
     struct going g = going_of(mv->call.c, mv->to, mv->new_name);
     struct rename_req req = {.parent = from->ino, .name = wire_str_of(mv->name), .new_parent = mv->to->ino,
-                             .new_name = wire_str_of(mv->new_name), .flags = mv->flags, .saved = mv->saved,
+                             .new_name = wire_str_of(mv->new_name), .flags = mv->flags, .publishes = mv->publishes, .saved = mv->saved,
                              .has_expect = mv->only.given, .expect = mv->only.expect,
                              .has_expect_new = mv->only_new.given, .expect_new = mv->only_new.expect,
                              .has_deleter = mv->by.given, .deleter = author_wire(&mv->by),
@@ -630,7 +631,8 @@ static struct tc_call *rename_start(struct tc_client *c, uint64_t parent, const 
     call->fn.status = fn;
     mv->name = tc_strdup(name);
     mv->new_name = tc_strdup(new_name);
-    mv->flags = flags;
+    mv->flags = flags & ~TC_RENAME_PUBLISH;
+    mv->publishes = flags & TC_RENAME_PUBLISH;
     mv->by = by;
     mv->only = condition_of(expect);
     mv->only_new = condition_of(expect_new);

@@ -1088,7 +1088,8 @@ enum trash_op {
     S(deleter, deleter, 20, false) \
     F(boolean, replace, 25, false) /* RESTORE: in place of the file that has the name (16.9); LEVEL_RETENTION */ \
     F(u64, version, 26, false)     /* with replace: this file of a snapshot, instead of an entry of the trash */ \
-    F(u64, version_dir, 35, false) /* the view of its directory, if that is not a view of @to; LEVEL_SAFEGUARDS */
+    F(u64, version_dir, 35, false) /* the view of its directory, if that is not a view of @to; LEVEL_SAFEGUARDS */ \
+    F(boolean, if_latest, 36, false) /* RESTORE: fail with CHANGED if the bucket has had a later version of the name (14.4) */
 WIRE_DECLARE(trash_req, TRASH_REQ)
 #define TRASH_RES(F, S, L)                                                                     \
     F(u64, ino, 1, false)    /* what came back */                                              \
