@@ -51,6 +51,7 @@ meta_fsm_sources = files(
   'fsm/placement_plan.c',
   'fsm/placement_shares.c',
   'fsm/placement_space.c',
+  'fsm/standing.c',
   'keys/fsm_keys.c',
   'keys/fsm_shares.c',
   'quota/fsm_quota.c',

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The classes of directories, and how files inherit them (PROTOCOL 23.5). A file's own class_id counts only while it has no home. */
 #include "meta/class/reclassify_int.h"
+#include "meta/fsm/standing.h"
 #include "meta/versions/version_rows.h"
 
 #define UPLOADS_NAME ".tercet" /* in the root, or in the top directory of a share */
@@ -43,9 +44,9 @@ static uint64_t class_recorded(const struct inode *dir)
 /* Returns the class that @dir or its nearest ancestor was given, or 0. */
 static uint64_t class_given(struct fsm *f, const struct inode *dir)
 {
-    while (dir && !class_recorded(dir) && dir->parent && dir->ino != INO_ROOT)
-        dir = dir_skip(f, fsm_inode_get(f, dir->parent), 0);
-    if (!dir || !class_recorded(dir))
+    while (dir && !class_recorded(dir))
+        dir = ancestor_next(f, dir, ANCESTRY_FORMER, 0);
+    if (!dir)
         dir = fsm_inode_get(f, INO_ROOT);
     return dir ? class_recorded(dir) : 0;
 }
@@ -127,7 +128,7 @@ static bool is_below_uploads(struct fsm *f, const struct inode *dir, unsigned de
     struct dslot slot;
 
     for (unsigned depth = 0; dir && dir->home && depth < depth_max; depth++) {
-        const struct inode *home = fsm_inode_get(f, dir->home);
+        const struct inode *home = dir_above(f, dir, ANCESTRY_COUNTED);
 
         if (ino_share(dir->ino) != ino_share(dir->home))
             return false;

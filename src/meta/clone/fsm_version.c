@@ -15,6 +15,7 @@
 #include <stdio.h>
 
 #include "meta/events/early_expiry.h"
+#include "meta/fsm/standing.h"
 
 #define LINK_DIRS_MAX 64u /* directories of a hard-linked file whose retention is compared */
 
@@ -156,7 +157,7 @@ void version_before_truncate(struct fsm *f, struct inode *in, bool unkept, const
     enum fsm_refusal why;
     struct inode *dir;
 
-    if (in->size == 0 || !fsm_trash_on(f) || (in->nlink == 0 && !in->trash.names))
+    if (in->size == 0 || !fsm_trash_on(f) || (in->nlink == 0 && !inode_is(in, STANDING_TRASHED)))
         return;
     dir = version_dir(f, in);
     if (dir && !trash_retention(f, dir, NULL))

@@ -12,6 +12,7 @@
  */
 #include "meta/class/class.h"
 #include "meta/clone/clone_int.h"
+#include "meta/fsm/standing.h"
 #include "meta/retention/retention.h"
 
 struct replacement {
@@ -70,7 +71,7 @@ static const struct inode *trash_version(struct fsm *f, const struct trash_req *
     const struct inode *in = trash_get(f, req->dir, req->id, &r->row, &r->entry) == 0 ? fsm_inode_get(f, r->entry.ino) : NULL;
     const struct trash_user user = trash_user_of(f, req);
 
-    return in && in->nlink == 0 && trash_may_use(f, r->dir, in, &user) ? in : NULL;
+    return inode_is(in, STANDING_TRASHED) && trash_may_use(f, r->dir, in, &user) ? in : NULL;
 }
 
 static int replacement_find(struct fsm *f, const struct trash_req *req, struct replacement *r)

@@ -12,6 +12,7 @@
 #include "meta/class/class.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_resend.h"
+#include "meta/fsm/standing.h"
 #include "meta/owners/owners.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/protected_tree.h"
@@ -103,8 +104,7 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
         quota_lost(f, in);
     else if (S_ISDIR(in->mode))
         quota_drop(f, in->ino);
-    if (in->nlink == 0 && !in->trash.names && !in->version)
-        orphan_add(f, in);
+    inode_release(f, in);
     if (e->reused)
         trash_added(e->dir);
 }

@@ -12,10 +12,11 @@
  */
 #include "common/base/work.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/standing.h"
 
 bool dir_is_plain(struct fsm *f, const struct inode *dir)
 {
-    return dir && S_ISDIR(dir->mode) && dir->home && dir->home == dir->parent && dir->nlink && !dir->trash.names && !dir->moved &&
+    return inode_is(dir, STANDING_LINKED) && S_ISDIR(dir->mode) && dir->home && dir->home == dir->parent && !dir->moved &&
            !ino_is_view(dir->ino) && !quota_limits_of(f, dir->ino) && !trash_own_retention(f, dir->ino, &(uint64_t){0}) &&
            !fsm_has_snapshots(f, dir->ino) && !dir->versioning && !dir->lock && !dir->owner_serial && !dir->class_id;
 }

@@ -221,11 +221,6 @@ static inline void trash_added(struct inode *dir)
 {
     dir->trash.first = 0;
 }
-/* Blocks of it that only the trash still has. */
-static inline uint64_t trash_blocks(const struct inode *in)
-{
-    return in->nlink == 0 && in->trash.names ? in->blocks : 0;
-}
 
 /* Where the stream of a session is (PROTOCOL 11.2). Its row is fsm_writeback.c's. */
 #define STREAM_ANSWER_MAX 160
@@ -476,7 +471,6 @@ bool dslot_decode(struct slice value, uint64_t *ret_ino, uint32_t *ret_mode,
 /* An existing directory that is still linked, and whose names @session may change: STALE, NOTDIR, NOENT, LEASE_CONFLICT. */
 uint64_t name_cookie(const struct fsm *f, struct wire_str name); /* a keyed hash, and the first slot that the name can take */
 int dir_get(struct fsm *f, uint64_t ino, uint64_t session, struct inode **ret);
-bool dir_is_within(struct fsm *f, uint64_t ino, const struct inode *top); /* Is the directory @ino @top, or below it? */
 
 /* ---- fsm_row_ranges.c ---- */
 /* Like row_iter(), from the key @from to the last row that differs from it only in the last number. It is for entries and the trash. */
@@ -590,7 +584,6 @@ struct deletion {
 #define DELETER_OF(req) ((req)->has_deleter ? &(req)->deleter : NULL)
 /* Deletes @name, which is in the slot @cookie of @dir and leads to @in, which is no directory. All checks have been made. */
 void name_delete(struct fsm *f, struct inode *dir, uint64_t cookie, struct wire_str name, struct inode *in, const struct deletion *how);
-void orphan_add(struct fsm *f, struct inode *in); /* nothing leads to it any more */
 
 /* ---- dentry.c -------------------------------------------------------------------------------- */
 struct dentry {

@@ -11,17 +11,12 @@
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_resend.h"
 #include "meta/fsm/fsm_salvage.h"
+#include "meta/fsm/standing.h"
 #include "meta/owners/owners.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/protected_tree.h"
 #include "meta/versions/versions.h"
 #include "namespace/expect.h"
-
-void orphan_add(struct fsm *f, struct inode *in)
-{
-    row_put(f, key_u64(TAB_ORPHAN, in->ino), "", 0);
-    effect_add(f, FSM_ORPHANED, in->ino, 0);
-}
 
 int expect_check(const struct fsm *f, const struct expected *e, const struct inode *in, uint64_t session)
 {
@@ -297,7 +292,7 @@ static int check_loop(struct fsm *f, const struct inode *in, const struct inode 
     while (dir->ino != INO_ROOT) {
         if (dir == in)
             return -TC_E_INVAL;
-        dir = fsm_inode_get(f, dir->parent);
+        dir = dir_above(f, dir, ANCESTRY_FORMER);
         if (!dir)
             return -TC_E_DAMAGED;
     }
@@ -475,12 +470,12 @@ int op_reap(struct fsm *f, const struct cmd_reap *cmd)
         struct inode *in = fsm_inode_get(f, cmd->inos.items[i]);
         uint64_t reach;
 
-        if (in && in->state.file) {
+        if (inode_is(in, STANDING_FROZEN)) {
             state_reap(f, in);
             continue;
         }
-        if (!in || in->nlink > 0 || in->trash.names || in->version || (lease_held(f, in) && !lease_dead(f, in)) ||
-            !trash_emptied(f, in, &names) || !xattrs_reap(f, in))
+        if (!inode_is(in, STANDING_ORPHAN) || (lease_held(f, in) && !lease_dead(f, in)) || !trash_emptied(f, in, &names) ||
+            !xattrs_reap(f, in))
             continue;
         salvage_note(f, in);
         reach = inode_reach(in);
@@ -501,7 +496,7 @@ int op_reap(struct fsm *f, const struct cmd_reap *cmd)
     for (uint32_t i = 0; i < cmd->held.n && fsm_level(f) >= LEVEL_RETENTION; i++) {
         struct inode *dir = fsm_inode_get(f, cmd->held.items[i]);
 
-        if (dir && dir->nlink == 0 && dir->size == 0 && dir->trash.held && !dir->trash.names)
+        if (inode_is(dir, STANDING_ORPHAN) && dir->size == 0 && dir->trash.held)
             (void)trash_emptied(f, dir, &names);
     }
     return 0;

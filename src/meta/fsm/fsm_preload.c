@@ -4,6 +4,7 @@
 
 #include "common/base/work.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/standing.h"
 #include "namespace/ops.h"
 
 struct pass {
@@ -13,13 +14,6 @@ struct pass {
     uint32_t seen;     /* inodes of the message */
     uint64_t previous; /* the last of them; a batch names the same directory many times */
 };
-
-static const struct inode *dir_above(struct fsm *f, const struct inode *in)
-{
-    const struct inode *dir = in->ino == INO_ROOT || !in->nlink ? NULL : fsm_inode_get(f, in->home ? in->home : in->parent);
-
-    return dir && S_ISDIR(dir->mode) ? dir : NULL;
-}
 
 /* Returns false if the budget has ended before the root. Each call advances by at least one level. */
 static bool visit(struct pass *p, uint64_t ino)
@@ -32,7 +26,7 @@ static bool visit(struct pass *p, uint64_t ino)
     if (p->seen++ < p->at->done)
         return true;
     in = fsm_inode_get(p->f, p->at->dir ? p->at->dir : ino);
-    while (in && (in = dir_above(p->f, in))) {
+    while (in && (in = dir_above(p->f, in, in->home ? ANCESTRY_COUNTED : ANCESTRY_TREES))) {
         work_count(WORK_ITEMS, 1);
         in = dir_skip_within(p->f, in, &p->budget);
         if (in && !work_left(&p->budget)) {

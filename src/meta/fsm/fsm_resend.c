@@ -10,6 +10,7 @@
 
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/standing.h"
 #include "meta/versions/protected_tree.h"
 #include "namespace/ops.h"
 
@@ -129,9 +130,7 @@ static bool is_watched(struct fsm *f, struct inode *in, uint64_t by)
 /* The directory that has the only name of @in, or NULL. */
 static struct inode *sole_directory(struct fsm *f, const struct inode *in)
 {
-    const bool has_one = in->parent && in->ino != INO_ROOT && (S_ISDIR(in->mode) ? in->nlink > 0 : in->nlink == 1);
-
-    return has_one ? fsm_inode_get(f, in->parent) : NULL;
+    return dir_above(f, in, ANCESTRY_TREES);
 }
 
 void revoked_note_inode(struct fsm *f, struct inode *in, uint64_t by)

@@ -11,6 +11,7 @@
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_recovery.h"
 #include "meta/fsm/fsm_salvage.h"
+#include "meta/fsm/standing.h"
 #include "meta/versions/version_rows.h"
 
 #define PAGE_ENTRIES 1024u
@@ -112,7 +113,7 @@ static void versions_scan(struct fsm *f, struct scan *s, uint64_t from, uint32_t
         struct version_key key;
         char *name;
 
-        if (!in || in->nlink || !version_key_of(f, in, &key))
+        if (!inode_is(in, STANDING_VERSION) || !version_key_of(f, in, &key))
             continue;
         name = wire_arena_alloc(a, key.n);
         ASSERT(name);

@@ -798,12 +798,3 @@ int dir_get(struct fsm *f, uint64_t ino, uint64_t session, struct inode **ret)
     *ret = in;
     return 0;
 }
-
-bool dir_is_within(struct fsm *f, uint64_t ino, const struct inode *top)
-{
-    const struct inode *dir = fsm_inode_get(f, ino);
-
-    while (dir && dir != top && dir->nlink && dir->ino != INO_ROOT)
-        dir = dir_skip(f, fsm_inode_get(f, dir->parent), top->ino);
-    return dir == top;
-}

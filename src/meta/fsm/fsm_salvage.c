@@ -19,6 +19,7 @@
 #include "common/base/test_rules.h"
 #include "meta/class/class.h"
 #include "meta/fsm/fsm_salvage_int.h"
+#include "meta/fsm/standing.h"
 
 #define LOST_FOUND "lost+found"
 #define LOST_FOUND_MODE (S_IFDIR | 0700)
@@ -264,7 +265,7 @@ bool fsm_salvage_judge(struct fsm *f, const struct salvage_seen *seen, struct sa
         /* Even with the same size, a program that finds the file among older ones may damage it, as SQLite does with an old journal. */
         copy = TC_RULE(COPY_MODIFIED) || !named || size < file.size || size > MAX(file.size, file.reach);
         found.risk = !named ? RISK_NONE : file.reach ? RISK_OPEN : RISK_MODIFIED;
-    } else if (seen->blocks < file.blocks && in && (in->nlink || in->trash.names || in->version)) {
+    } else if (seen->blocks < file.blocks && inode_is_retained(in)) {
         found.risk = RISK_MISSING;
     }
     found.size = copy ? size : 0;

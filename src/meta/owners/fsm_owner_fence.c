@@ -3,24 +3,16 @@
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_evict.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/standing.h"
 #include "meta/owners/owners.h"
 #include "namespace/locks.h"
 #include "namespace/ops.h"
-
-/* The directory to whose trees @in belongs. For a file with several names, it is the one in which the file is counted. */
-static const struct inode *dir_above(struct fsm *f, const struct inode *in)
-{
-    const uint64_t ino = !in->nlink ? in->deleted_in : !S_ISDIR(in->mode) && in->home ? in->home : in->parent;
-    const bool known = ino && in->ino != INO_ROOT && (S_ISDIR(in->mode) || in->home || in->nlink <= 1);
-
-    return known ? fsm_inode_get(f, ino) : NULL;
-}
 
 /* The nearest directory at or above @in that has had an owner, or NULL. */
 static const struct inode *owned_top(struct fsm *f, const struct inode *in)
 {
     while (in && !in->owner_serial)
-        in = dir_skip(f, dir_above(f, in), 0);
+        in = ancestor_next(f, in, ANCESTRY_OWNED, 0);
     return in;
 }
 
@@ -40,7 +32,7 @@ bool owner_fences(struct fsm *f, const struct session *s, uint64_t ino)
 
         if (!mine && owner_is_former(f, top, origin_of(s)))
             return true;
-        outer = owned_top(f, dir_above(f, top));
+        outer = owned_top(f, dir_above(f, top, ANCESTRY_OWNED));
         if (mine && outer && !owner_has_released(f, top))
             break;
     }
@@ -61,7 +53,7 @@ int fsm_owner_claim_frees(struct fsm *f, uint64_t session, uint64_t dir, uint64_
     inode_cache_trim(f);
     in = owner_fences(f, s, ino) ? fsm_inode_get(f, ino) : NULL;
     while (in && in->ino != dir && !owner_is_former(f, in, origin_of(s)))
-        in = dir_skip(f, dir_above(f, in), dir);
+        in = ancestor_next(f, in, ANCESTRY_OWNED, dir);
     return io_error_take(f, in && in->ino == dir);
 }
 

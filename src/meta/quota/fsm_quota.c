@@ -11,6 +11,7 @@
  * also decides the *reach* of each write lease, with or without a quota, which is the size up to which its holder may extend the file. It
  * refuses hard links that would bypass a quota, and answers the leader's queries about quotas and about the path of a directory.
  */
+#include "meta/fsm/standing.h"
 #include "meta/quota/quota_int.h"
 #include "meta/versions/versions.h"
 
@@ -30,28 +31,23 @@ struct quota *quota_at(const struct fsm *f, uint64_t dir)
     return at < f->quota->n && f->quota->list[at].dir == dir ? &f->quota->list[at] : NULL;
 }
 
-/* Is @dir the top of a tree that is in the trash as a whole? Such a tree has left the quotas above it. */
-static bool is_trash_top(const struct fsm *f, const struct inode *dir)
+/* From LEVEL_RETENTION, a trashed tree has left the quotas above it. So has a deleted directory, whose parent may be reclaimed first. */
+static enum ancestry quota_ancestry(const struct fsm *f)
 {
-    return dir->trash.names && dir->nlink && fsm_level(f) >= LEVEL_RETENTION;
+    return fsm_level(f) >= LEVEL_RETENTION ? ANCESTRY_LINKED : ANCESTRY_TREES;
 }
 
-/*
- * Returns the parent for the purpose of quotas. A deleted directory has none, because its former parent may be reclaimed first. Nor has a
- * file, whose `parent` field may lead anywhere.
- */
+/* A request may name a file in place of a directory. No quota is above that. */
 static const struct inode *above(struct fsm *f, const struct inode *dir)
 {
-    return dir->ino == INO_ROOT || dir->nlink == 0 || !S_ISDIR(dir->mode) || is_trash_top(f, dir) ? NULL : fsm_inode_get(f, dir->parent);
+    return S_ISDIR(dir->mode) ? dir_above(f, dir, quota_ancestry(f)) : NULL;
 }
 
 const struct inode *quota_trash_top(struct fsm *f, uint64_t ino)
 {
-    const struct inode *dir = f->trash_names ? fsm_inode_get(f, ino) : NULL;
+    const struct inode *top = f->trash_names && fsm_level(f) >= LEVEL_RETENTION ? dir_top(f, fsm_inode_get(f, ino)) : NULL;
 
-    while (dir && !is_trash_top(f, dir))
-        dir = dir_skip(f, above(f, dir), 0);
-    return dir;
+    return inode_is(top, STANDING_TRASHED_TREE) ? top : NULL;
 }
 
 struct quota *quota_next(struct fsm *f, const struct inode **dir)
@@ -83,11 +79,7 @@ bool quota_above(struct fsm *f, const struct inode *dir)
 
 bool quota_is_below(struct fsm *f, uint64_t ino, const struct inode *dir)
 {
-    for (; dir; dir = dir_skip(f, above(f, dir), ino)) {
-        if (dir->ino == ino)
-            return true;
-    }
-    return false;
+    return dir && (S_ISDIR(dir->mode) ? ancestors_include(f, dir, quota_ancestry(f), ino) : dir->ino == ino);
 }
 
 /* ---- remaining space ---- */
@@ -722,7 +714,7 @@ int fsm_path_of(struct fsm *f, uint64_t ino, char *ret, size_t room)
     size_t at = room - 1;
 
     ret[at] = '\0';
-    for (; in && in->ino != INO_ROOT; in = fsm_inode_get(f, in->parent)) {
+    for (; in && in->ino != INO_ROOT; in = dir_above(f, in, ANCESTRY_FORMER)) {
         struct kv_value v = {0};
         struct wire_str name;
         uint64_t there;

@@ -10,6 +10,7 @@
  *   and a row marks it as charged until the leader, which alone knows who has it open, releases it. A file in a tree that is in the trash
  *   as a whole is charged in the same way as soon as somebody writes to it, or the leader reports that it may be open.
  */
+#include "meta/fsm/standing.h"
 #include "meta/quota/quota_int.h"
 
 struct quota_charge {
@@ -204,8 +205,8 @@ static const struct inode *trashed_from(struct fsm *f, uint64_t ino)
 {
     const struct inode *dir = quota_trash_top(f, ino);
 
-    while (dir && (dir->trash.names || !dir->nlink))
-        dir = fsm_inode_get(f, dir->parent);
+    while (dir && !inode_is(dir, STANDING_LINKED))
+        dir = dir_above(f, dir, ANCESTRY_FORMER);
     return dir;
 }
 
@@ -257,8 +258,8 @@ void quota_named(struct fsm *f, struct inode *in)
 
 void charges_pass_up(struct fsm *f, uint64_t dir)
 {
-    const struct inode *from = f->quota->n_deleted && dir != INO_ROOT ? fsm_inode_get(f, dir) : NULL;
-    const struct inode *up = from ? fsm_inode_get(f, from->parent) : NULL;
+    const struct inode *from = f->quota->n_deleted ? fsm_inode_get(f, dir) : NULL;
+    const struct inode *up = from ? dir_above(f, from, ANCESTRY_FORMER) : NULL;
     const struct quota *q = quota_next(f, &up);
     struct quota_charge *c, *tmp;
 

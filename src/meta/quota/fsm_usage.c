@@ -20,6 +20,7 @@
 #include <limits.h>
 
 #include "common/base/work.h"
+#include "meta/fsm/standing.h"
 #include "meta/quota/quota_int.h"
 
 #define ROWS_PER_LEVEL 8U /* the cost of rewriting a directory that a snapshot sees */
@@ -51,12 +52,6 @@ static uint32_t n_sums(const struct fsm *f)
     return f->sums ? f->sums->n : 0;
 }
 
-/* Returns the next directory above @dir whose usage includes it, passing over plain ones other than @stop. */
-static const struct inode *counted_in(struct fsm *f, const struct inode *dir, uint64_t stop)
-{
-    return dir->home ? dir_skip(f, fsm_inode_get(f, dir->home), stop) : NULL;
-}
-
 static bool is_spread(const struct fsm *f)
 {
     return f->sums && f->sums->spread_at == f->tree_version + 1;
@@ -70,7 +65,7 @@ static void spread_end(struct fsm *f)
 
 static void spread(struct fsm *f, uint64_t ino, const struct fsm_below *n)
 {
-    for (const struct inode *dir = fsm_inode_get(f, ino); dir; dir = counted_in(f, dir, 0)) {
+    FOR_EACH_ANCESTOR(dir, f, fsm_inode_get(f, ino), ANCESTRY_COUNTED, 0) {
         struct quota *q = quota_at(f, dir->ino);
 
         if (!q)
@@ -197,7 +192,7 @@ static void sums_tell(struct fsm *f)
         struct inode *dir = fsm_inode_get(f, sum.dir); /* If this is NULL, it was deleted, and nothing is left to add above it. */
 
         f->sums->list[at] = f->sums->list[i];
-        for (uint32_t written = 0; dir; dir = dir->home ? fsm_inode_get(f, dir->home) : NULL) {
+        for (uint32_t written = 0; dir; dir = dir_above(f, dir, ANCESTRY_COUNTED)) {
             if (bounded && !dir->dirty) {
                 if (sum_index(f, dir->ino) < n_sums(f) || (written >= LEVELS_MIN && !work_left(&budget) && n_sums(f) < USAGE_SUMS_STORED))
                     break;
@@ -575,11 +570,7 @@ struct fsm_below usage_below(struct fsm *f, uint64_t ino)
     }
     sum = in->below;
     for (uint32_t i = 0; i < n_sums(f); i++) {
-        const struct inode *dir = fsm_inode_get(f, f->sums->list[i].dir);
-
-        while (dir && dir->ino != ino)
-            dir = counted_in(f, dir, ino);
-        if (dir)
+        if (ancestors_include(f, fsm_inode_get(f, f->sums->list[i].dir), ANCESTRY_COUNTED, ino))
             below_add(&sum, &f->sums->list[i].n);
     }
     return sum;

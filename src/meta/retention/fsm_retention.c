@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Applies the requests that set locks (common/wire/retention.h, PROTOCOL 21.5): on a file, on an upload, and as a directory's default. */
+#include "meta/fsm/standing.h"
 #include "meta/retention/retention_int.h"
 #include "meta/versions/version_rows.h"
 
@@ -103,7 +104,7 @@ static int change_file(struct fsm *f, const struct retention_req *req, struct in
 
     if (!S_ISREG(in->mode))
         return S_ISDIR(in->mode) ? -TC_E_ISDIR : -TC_E_INVAL;
-    if (!in->nlink && !in->version)
+    if (!in->nlink && !inode_is(in, STANDING_VERSION))
         return -TC_E_CHANGED;
     if (!root)
         return in->nlink > 1 ? -TC_E_MLINK : -TC_E_NOLCK;

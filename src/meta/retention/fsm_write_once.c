@@ -6,6 +6,7 @@
  *
  * The queue is sorted by due time on the lock horizon, which a wrong clock does not move, and items leave it only at the front.
  */
+#include "meta/fsm/standing.h"
 #include "meta/retention/retention_int.h"
 #include "meta/versions/protected_tree.h"
 
@@ -61,7 +62,7 @@ static void enqueue(struct fsm *f, struct inode *in, uint64_t wait_ns)
 /* A tree that is restored or cloned gets its name before it leaves the trash, so only its parent shows where it is. */
 static const struct inode *tree_around(struct fsm *f, const struct inode *in)
 {
-    return S_ISDIR(in->mode) && in->trash.names ? protected_root(f, fsm_inode_get(f, in->parent)) : lock_tree_of(f, in);
+    return inode_is(in, STANDING_TRASHED_TREE) ? protected_root(f, dir_above(f, in, ANCESTRY_TREES)) : lock_tree_of(f, in);
 }
 
 void write_once_note(struct fsm *f, struct inode *in)

@@ -14,6 +14,7 @@
  * The search through the links of a file continues from the cursor, and the walk up a deep tree from the parents that it has cached.
  */
 #include "meta/class/class.h"
+#include "meta/fsm/standing.h"
 #include "meta/snapshot/diff.h"
 #include "meta/snapshot/snapshot_int.h"
 #include "meta/versions/protected_tree.h"
@@ -173,7 +174,7 @@ static uint64_t parent_of(struct query *q, int side, uint64_t dir, struct slot *
     enum search result;
     uint64_t parent;
 
-    if (!in || !S_ISDIR(in->mode) || in->nlink == 0 || in->trash.names || dir == INO_ROOT)
+    if (!inode_is(in, STANDING_LINKED) || !S_ISDIR(in->mode) || dir == INO_ROOT)
         return 0;
     parent = ino_count(in->parent);
     if (in->home) { /* It has been counted (PROTOCOL 15.1), so it knows its slot. */
@@ -479,7 +480,7 @@ static bool inherit_schedules(struct fsm *f, const struct inode *in, struct sche
             *s = (struct schedule){.hourly = MAX(s->hourly, above->hourly), .daily = MAX(s->daily, above->daily),
                                    .weekly = MAX(s->weekly, above->weekly), .monthly = MAX(s->monthly, above->monthly)};
         found = found || above;
-        in = fsm_inode_get(f, in->parent);
+        in = dir_above(f, in, ANCESTRY_FORMER);
     }
     return found;
 }

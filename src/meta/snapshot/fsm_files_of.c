@@ -12,6 +12,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "meta/fsm/standing.h"
 #include "meta/snapshot/snapshot_int.h"
 #include "meta/versions/version_rows.h"
 
@@ -151,7 +152,7 @@ static bool path_prepend_dirs(struct search *s, struct path *p, uint64_t dir, ui
 
         if (!in || dir == view_beside(dir, INO_ROOT))
             return false;
-        linked = linked && in->nlink && !in->trash.names;
+        linked = linked && inode_is(in, STANDING_LINKED);
         path_prepend_dir(s, p, in);
         dir = view_beside(dir, in->parent);
     }
@@ -302,7 +303,7 @@ static bool scan_versions(struct search *s)
         const uint64_t ino = version_inode_at(it);
         const struct inode *in = is_candidate(s, ino) ? fsm_inode_get(s->f, ino) : NULL;
 
-        if (in && in->nlink == 0 && version_key_of(s->f, in, &key)) {
+        if (inode_is(in, STANDING_VERSION) && version_key_of(s->f, in, &key)) {
             s->at->dir = key.root->ino;
             report(s, NULL, ino, (struct wire_str){key.text, key.n});
         }

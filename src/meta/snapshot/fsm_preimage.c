@@ -17,6 +17,7 @@
  * database would give the same answer.
  */
 #include "meta/class/class.h"
+#include "meta/fsm/standing.h"
 #include "meta/snapshot/snapshot_int.h"
 
 #define FORM 1
@@ -256,7 +257,7 @@ static void viewers_walk(struct fsm *f, const struct inode *in, struct viewers *
 {
     const struct past *p = f->past;
 
-    for (; in; in = dir_skip(f, fsm_inode_get(f, in->parent), in->parent == p->flushed_dir ? in->parent : 0)) {
+    for (; in; in = ancestor_next(f, in, ANCESTRY_TREES, in->parent == p->flushed_dir ? in->parent : 0)) {
         const struct snap_dir *d;
 
         if (in->ino == p->flushed_dir) {
@@ -279,8 +280,6 @@ static void viewers_walk(struct fsm *f, const struct inode *in, struct viewers *
             viewers_add(s, in->ino);
             s->top = MAX(s->top, d->list[d->n - 1]->k);
         }
-        if (in->ino == INO_ROOT)
-            return;
     }
 }
 

@@ -11,6 +11,7 @@
  * blocks. Clones and truncates that keep a previous version use the same counter, so this file also limits their rate, stores whether
  * clones are enabled, and advances the counter after a restore of the metadata.
  */
+#include "meta/fsm/standing.h"
 #include "meta/snapshot/snapshot_int.h"
 #include "meta/fsm/fsm_expiry.h"
 #include "meta/fsm/restore_plan.h"

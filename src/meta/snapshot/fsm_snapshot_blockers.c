@@ -14,6 +14,7 @@
 
 #include <utlist.h>
 
+#include "meta/fsm/standing.h"
 #include "meta/snapshot/snapshot_admin_int.h"
 
 #define ANYWHERE 0          /* The file has several names, or was created below LEVEL_STREAM. */
@@ -143,9 +144,9 @@ static bool is_below(struct fsm *f, uint64_t ino, uint64_t dir)
     while (in && in->nlink) {
         work_count(WORK_ITEMS, 1);
         below = in->ino == dir || (!S_ISDIR(in->mode) && (in->nlink > 1 || !in->parent));
-        if (below || in->ino == INO_ROOT)
+        if (below)
             break;
-        in = dir_skip(f, fsm_inode_get(f, in->parent), dir);
+        in = ancestor_next(f, in, ANCESTRY_TREES, dir);
     }
     free(room);
     return below;

@@ -8,6 +8,7 @@
  * number of snapshots times the depth. One version of a row serves a whole range of snapshots, however, so it is read once and cached. The
  * cache stays valid while the tree changes, because nothing can enter or leave a snapshot. Log entries never use it.
  */
+#include "meta/fsm/standing.h"
 #include "meta/snapshot/snapshot_int.h"
 
 #define LOCATIONS_MAX 16384u /* The cache is emptied at this size, which is about 2 MiB. */
@@ -101,7 +102,7 @@ static void location_read(struct fsm *f, const struct snapshot *s, struct locati
     if (in && !f->io_error) {
         l->parent = ino_count(in->parent);
         l->btime = in->btime;
-        l->linked = in->nlink && !in->trash.names && has_entry(f, s, in, &l->until); /* A tree that was deleted whole still has a parent. */
+        l->linked = inode_is(in, STANDING_LINKED) && has_entry(f, s, in, &l->until);
     }
     if (f->io_error)
         l->until = 0;
@@ -185,7 +186,7 @@ static void sources_find(struct visible *v)
     const struct inode *in = f->snapshots ? fsm_inode_get(f, v->dir) : NULL;
 
     v->sources = tc_calloc(f->snapshots ? HASH_COUNT(f->past->dirs) + 1 : 1, sizeof(*v->sources));
-    for (uint32_t distance = 0; in; in = in->ino == INO_ROOT ? NULL : dir_skip(f, fsm_inode_get(f, in->parent), 0), distance++) {
+    for (uint32_t distance = 0; in; in = ancestor_next(f, in, ANCESTRY_FORMER, 0), distance++) {
         const struct snap_dir *d = snapshots_of_dir(f->past, in->ino);
 
         work_count(WORK_ITEMS, 1);

@@ -8,6 +8,7 @@
  * neighbours gives the number of blocks that were overwritten or deleted between them, which the snapshots of the older row hold. Which
  * blocks they were is not known, only how many.
  */
+#include "meta/fsm/standing.h"
 #include "meta/snapshot/snapshot_int.h"
 #include "meta/snapshot/snapshot_admin_int.h"
 
@@ -148,8 +149,7 @@ static void file_scan(struct fsm *f, struct kv_iter *it, struct snapshot_space *
     }
     if (last) {
         live = inode_peek(f, ino, &v->in);
-        version_count(f, last, live && (live->nlink || live->trash.names || live->version) ? live : NULL,
-                      live && !live->nlink && live->trash.names, sum);
+        version_count(f, last, inode_is_retained(live) ? live : NULL, inode_is(live, STANDING_TRASHED), sum);
     }
 }
 

@@ -187,6 +187,7 @@ void trash_name_ends(struct fsm *f, struct inode *in)
 static void forget(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
 {
     struct inode *in = fsm_inode_get(f, t->ino);
+    const bool is_tree = inode_is(in, STANDING_TRASHED_TREE);
 
     trash_unlist(f, dir, t);
     if (!in) {
@@ -194,12 +195,11 @@ static void forget(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
         return;
     }
     trash_name_ends(f, in);
-    if (S_ISDIR(in->mode) && in->nlink) { /* It was deleted whole, or was assembled and never got its name. */
+    if (is_tree) { /* Its entries are deleted when it is reaped. */
         in->nlink = 0;
         quota_lost(f, in);
     }
-    if (in->nlink == 0 && !in->trash.names)
-        orphan_add(f, in);
+    inode_release(f, in);
 }
 
 void trash_drop_entry(struct fsm *f, const struct fsm_trash *t)
@@ -245,7 +245,7 @@ static void parts_end(struct fsm *f, const struct inode *root, uint32_t *left)
 
         if (old) {
             trash_name_ends(f, old);
-            orphan_add(f, old);
+            inode_release(f, old);
         }
         kv_batch_del(f->batch, kv_iter_key(it));
     }
@@ -316,7 +316,7 @@ bool fsm_trash_holds(struct fsm *f, uint64_t dir, bool *ret_hidden)
     inode_cache_trim(f);
     in = fsm_inode_get(f, dir);
     f->io_error = 0;
-    if (!in || !S_ISDIR(in->mode) || in->nlink || in->trash.names)
+    if (!inode_is(in, STANDING_ORPHAN) || !S_ISDIR(in->mode))
         return false;
     *ret_hidden = in->size == 0;
     return in->trash.held || in->size;

@@ -76,12 +76,11 @@ enum tree_state trash_state_of(struct fsm *f, uint64_t top)
 struct inode *trash_top_of(struct fsm *f, uint64_t ino)
 {
     const struct inode *dir = fsm_level(f) >= LEVEL_SAFEGUARDS ? fsm_inode_get(f, ino) : NULL;
+    const struct inode *top = dir && S_ISDIR(dir->mode) ? dir_top(f, dir) : NULL;
 
-    if (dir && !S_ISDIR(dir->mode)) /* The parent of a file is a sum of inode numbers (PROTOCOL 11.7), which may lead anywhere. */
+    if (!top || top->ino == INO_ROOT)
         return NULL;
-    while (dir && dir->nlink && !dir->trash.names)
-        dir = dir->ino == INO_ROOT ? NULL : dir_skip(f, fsm_inode_get(f, dir->parent), 0);
-    return dir && (dir->nlink || dir->size) ? fsm_inode_get(f, dir->ino) : NULL;
+    return inode_is(top, STANDING_TRASHED_TREE) || top->size ? fsm_inode_get(f, top->ino) : NULL;
 }
 
 /* ---- one step ---- */
@@ -168,7 +167,7 @@ static bool entries_delete(struct fsm *f, struct inode *top, struct tree_mark *m
         if (!dir || (dir->size && !in)) {
             io_fail(f, -TC_E_DAMAGED);
         } else if (!in) {
-            dir = fsm_inode_get(f, dir->parent);
+            dir = dir_above(f, dir, ANCESTRY_FORMER);
             if (depth)
                 depth--;
             else

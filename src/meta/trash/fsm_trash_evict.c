@@ -69,7 +69,7 @@ static uint64_t entry_weight(struct eviction *e, const struct fsm_trash *t)
     const struct inode *in = inode_peek(e->f, t->ino, &e->room);
     uint64_t files = t->files, bytes = t->bytes;
 
-    if (in && S_ISDIR(in->mode) && in->nlink) {
+    if (inode_is(in, STANDING_TRASHED_TREE)) {
         files = MAX(files, in->below.files); /* entries written below LEVEL_RETENTION have no totals */
         bytes = MAX(bytes, in->below.bytes);
     } else if (in && !S_ISDIR(in->mode)) { /* a clone may be the last to hold its base */

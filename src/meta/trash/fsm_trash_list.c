@@ -93,7 +93,7 @@ static bool may_read(const struct inode *dir, uint32_t uid)
 
 static bool in_tree(const struct inode *dir)
 {
-    return dir && S_ISDIR(dir->mode) && dir->nlink && !dir->trash.names;
+    return inode_is(dir, STANDING_LINKED) && S_ISDIR(dir->mode);
 }
 
 /* ---- paths ---- */
@@ -302,7 +302,7 @@ static bool sum_up(struct looking *l, struct work_budget *budget, uint64_t dir, 
         work_spend(budget, WORK_ROWS, 1);
         if (!whole || is_spent_journal(seen, &t) || !first_of_name(l, &seen, t.name))
             continue;
-        if (S_ISDIR(in->mode) && in->nlink == 0) {
+        if (S_ISDIR(in->mode) && inode_is(in, STANDING_TRASHED)) {
             whole = !in->trash.held || sum_up(l, budget, t.ino, depth + 1, files, bytes);
         } else {
             *files += t.files;
@@ -355,7 +355,7 @@ static void add(struct looking *l, const struct fsm_trash *t, struct wire_str pa
         it->deleter.user = copy_str(l->a, t->deleter.user);
     if (S_ISREG(in->mode)) {
         it->bytes = size_of(t, in);
-    } else if (S_ISDIR(in->mode) && in->nlink == 0) {
+    } else if (S_ISDIR(in->mode) && inode_is(in, STANDING_TRASHED)) {
         struct work_budget budget = work_budget_exact();
         bool counted = sum_up(l, &budget, t->ino, 0, &files, &bytes);
 
@@ -400,16 +400,15 @@ static void list_here(struct looking *l)
 static void list_inside(struct looking *l, const struct inode *dir)
 {
     const struct trash_list_req *req = l->req;
-    const struct inode *top = dir;
+    const struct inode *top;
     struct row_bounds bounds;
     struct kv_iter *it;
 
     l->res->eof = true;
     if (!dir->nlink || ino_is_view(dir->ino) || tree_being_built(l->f, dir))
         return;
-    while (top && !top->trash.names) /* an ancestor without links is of a tree that has expired */
-        top = top->nlink && top->ino != INO_ROOT ? dir_skip(l->f, fsm_inode_get(l->f, top->parent), 0) : NULL;
-    if (!top)
+    top = dir_top(l->f, dir);
+    if (!inode_is(top, STANDING_TRASHED_TREE)) /* @dir is live, or its tree has expired. */
         return;
     it = range_from(l->f, &bounds, key_u64x2(TAB_DENTRY, dir->ino, req->after_id + 1));
     for (bool room = true; room && kv_iter_valid(it); kv_iter_next(it), room = page_has_room(l)) {

@@ -93,7 +93,7 @@ static bool parts_fit(struct fsm *f, struct restore *r, const struct inode *part
     struct kv_iter *it;
     uint64_t n = 0;
 
-    if (fsm_level(f) < LEVEL_BOUNDED || !S_ISDIR(part->mode) || !part->nlink)
+    if (fsm_level(f) < LEVEL_BOUNDED || !inode_is(part, STANDING_TRASHED_TREE))
         return true;
     for (it = trash_parts_of(f, &bounds, part); n <= JOINED_MAX && kv_iter_valid(it); kv_iter_next(it))
         n++;
@@ -125,9 +125,9 @@ static struct inode *obstacle_of(struct fsm *f, struct inode *in, const struct i
     struct inode *top;
 
     if (S_ISDIR(in->mode))
-        return in->nlink && trash_state_of(f, in->ino) == TREE_DISMANTLING ? in : NULL;
+        return inode_is(in, STANDING_TRASHED_TREE) && trash_state_of(f, in->ino) == TREE_DISMANTLING ? in : NULL;
     top = in->home ? trash_top_of(f, in->home) : NULL;
-    return top && top != root && (!top->nlink || trash_state_of(f, top->ino) != TREE_ASSEMBLING) ? top : NULL;
+    return top && top != root && (!inode_is(top, STANDING_TRASHED_TREE) || trash_state_of(f, top->ino) != TREE_ASSEMBLING) ? top : NULL;
 }
 
 /* Is the entry @t of the deleted directory @old, which leads to @in, restored with that directory unless its name is taken? */
@@ -195,7 +195,7 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
         part_stays(f, dir, t, in);
         return;
     }
-    if (S_ISDIR(in->mode) && in->nlink == 0) {
+    if (S_ISDIR(in->mode) && inode_is(in, STANDING_TRASHED)) {
         struct inode *again = dir_again(f, in, dir->ino, r->res);
 
         spend_rows(f, r, 2 * (uint64_t)in->xattrs);
@@ -214,8 +214,7 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
         effect_add(f, FSM_LINKS_CHANGED, in->ino, 0);
     }
     trash_name_ends(f, in);
-    if (in->nlink == 0 && !in->trash.names)
-        orphan_add(f, in);
+    inode_release(f, in);
 }
 
 /* Restores up to @max entries of the deleted directory @old into its new inode @dir. */
@@ -268,7 +267,7 @@ static bool tree_fill(struct fsm *f, struct restore *r)
             break;
         row_del(f, key_trash(TRASH_PARTS, root->ino, old->ino));
         trash_name_ends(f, old);
-        orphan_add(f, old);
+        inode_release(f, old);
         n++;
     }
     pending_end(f);
@@ -300,22 +299,23 @@ static struct inode *tree_begin(struct fsm *f, struct fsm_trash *t, struct inode
     }
     old->trash.names--;
     inode_dirty(f, old);
-    orphan_add(f, old);
+    inode_release(f, old);
     return root;
 }
 
-/* Returns the root, or the directory in the trash that contains @dir, or NULL if that no longer exists. */
+/* Like dir_top(). Below LEVEL_RETENTION, a tree that had expired still counted as being where it was. */
 static const struct inode *topmost(struct fsm *f, const struct inode *dir)
 {
-    while (dir && !dir->trash.names && dir->ino != INO_ROOT)
-        dir = dir->nlink || fsm_level(f) < LEVEL_RETENTION ? dir_skip(f, fsm_inode_get(f, dir->parent), 0) : NULL;
-    return dir;
+    const struct inode *top = dir_top(f, dir);
+
+    while (fsm_level(f) < LEVEL_RETENTION && inode_is(top, STANDING_ORPHAN))
+        top = dir_top(f, dir_above(f, top, ANCESTRY_FORMER));
+    return top;
 }
 
 bool trash_contains(struct fsm *f, const struct inode *dir)
 {
-    dir = topmost(f, dir);
-    return !dir || dir->trash.names;
+    return !inode_is(topmost(f, dir), STANDING_LINKED);
 }
 
 bool tree_being_built(struct fsm *f, const struct inode *dir)
@@ -428,7 +428,7 @@ static int restore_step(struct fsm *f, struct restore *r)
 {
     struct trash_res *res = r->res;
 
-    if (S_ISDIR(r->in->mode) && r->in->nlink == 0) {
+    if (S_ISDIR(r->in->mode) && inode_is(r->in, STANDING_TRASHED)) {
         bool holds = r->in->trash.held;
 
         r->in = tree_begin(f, &r->t, r->in, res);

@@ -251,9 +251,9 @@ uint64_t trash_retention(struct fsm *f, const struct inode *dir, uint64_t *ret_f
 {
     const struct trash_keep *k = NULL;
 
-    for (; f->trash->n_keeps && dir; dir = dir_skip(f, fsm_inode_get(f, dir->parent), 0)) {
-        k = trash_retention_find(f, dir->ino);
-        if (k || dir->ino == INO_ROOT)
+    FOR_EACH_ANCESTOR(at, f, f->trash->n_keeps ? dir : NULL, ANCESTRY_FORMER, 0) {
+        k = trash_retention_find(f, at->ino);
+        if (k)
             break;
     }
     if (ret_from)

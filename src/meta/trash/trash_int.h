@@ -10,6 +10,7 @@
 
 #include "common/base/work.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/standing.h"
 #include "meta/trash/trash_expiry.h"
 
 #define TRASH_PAUSE_NS (60 * NS_PER_S) /* a longer pause ends a run of deletions (struct inode_trash) */

@@ -6,6 +6,7 @@
  *
  * A file that predates versioning is the version "null", although it has no row yet. Before it changes, it gets one (is *adopted*).
  */
+#include "meta/fsm/standing.h"
 #include "meta/versions/version_rows.h"
 
 void version_adopt(struct fsm *f, const struct version_key *k, struct inode *in)
@@ -58,7 +59,7 @@ int version_detach_check(struct fsm *f, const struct inode *in, const struct den
     if (!key_find(f, in, at, &k))
         return 0;
     r = version_clone_check(f, in);
-    return r < 0 || in->nlink == 0 ? r : quota_admit(f, k.root, version_weight(in), (struct fsm_below){0}, NULL);
+    return r < 0 || inode_is(in, STANDING_VERSION) ? r : quota_admit(f, k.root, version_weight(in), (struct fsm_below){0}, NULL);
 }
 
 bool version_detach(struct fsm *f, struct inode *in, const struct dentry *at)
@@ -70,10 +71,9 @@ bool version_detach(struct fsm *f, struct inode *in, const struct dentry *at)
     version_adopt(f, &k, in);
     version_row_pass(f, &k, in, version_clone(f, in));
     in->named = f->now; /* It is a new object, which does not predate versioning. */
-    if (in->nlink)
+    if (inode_is(in, STANDING_LINKED))
         version_row_append(f, &k, NULL, 0, f->now);
-    else
-        orphan_add(f, in);
+    inode_release(f, in);
     return true;
 }
 

@@ -3,6 +3,7 @@
  * Applies the VERSIONING request (PROTOCOL 20.2): it enables versioning, uploads a version, adds a delete marker or deletes a version. Each
  * is one entry, which makes all its checks before it changes the key's rows and its directory entry together.
  */
+#include "meta/fsm/standing.h"
 #include "meta/versions/version_rows.h"
 #include "meta/retention/retention.h"
 
@@ -142,8 +143,7 @@ static void version_discard(struct fsm *f, struct target *t, const struct found 
         char room[NAME_LEN_MAX];
 
         trash_take(f, t->dir, name_in_trash(t, room), in, &how);
-        if (!in->trash.names)
-            orphan_add(f, in);
+        inode_release(f, in);
         effect_add(f, FSM_LINKS_CHANGED, in->ino, 0);
     }
 }
@@ -154,7 +154,7 @@ static void version_return(struct fsm *f, const struct target *t, uint64_t ino)
     struct inode *in = fsm_inode_get(f, ino);
     struct dslot slot;
 
-    if (!in || in->nlink || dslot_find(f, t->dir->ino, t->name, &slot) < 0 || slot.found) {
+    if (!inode_is(in, STANDING_VERSION) || dslot_find(f, t->dir->ino, t->name, &slot) < 0 || slot.found) {
         io_fail(f, -TC_E_DAMAGED);
         return;
     }

@@ -2,6 +2,7 @@
 /* Implements protected_tree.h. The settings are in the inode of the top directory, and a row for each tree lets entries find them all. */
 #include "meta/versions/protected_tree.h"
 
+#include "meta/fsm/standing.h"
 #include "meta/versions/version_rows.h"
 
 static bool is_root(const struct inode *dir)
@@ -13,11 +14,9 @@ struct inode *protected_root(struct fsm *f, const struct inode *dir)
 {
     if (!dir || !S_ISDIR(dir->mode) || ino_is_view(dir->ino) || fsm_level(f) < LEVEL_BOUNDED)
         return NULL;
-    for (dir = dir_skip(f, dir, 0); dir && dir->nlink && !dir->trash.names; dir = dir_skip(f, fsm_inode_get(f, dir->parent), 0)) {
-        if (is_root(dir))
-            return fsm_inode_get(f, dir->ino);
-        if (dir->ino == INO_ROOT)
-            break;
+    FOR_EACH_ANCESTOR(at, f, dir_skip(f, dir, 0), ANCESTRY_LINKED, 0) {
+        if (is_root(at) && inode_is(at, STANDING_LINKED))
+            return fsm_inode_get(f, at->ino);
     }
     return NULL;
 }
@@ -66,7 +65,7 @@ uint64_t protected_next(struct fsm *f, uint64_t after)
 uint64_t protected_delegation(struct fsm *f, const struct inode *root, const struct inode *dir)
 {
     while (dir && dir != root && !lease_held(f, dir))
-        dir = fsm_inode_get(f, dir->parent);
+        dir = dir_above(f, dir, ANCESTRY_FORMER);
     return dir && lease_held(f, dir) ? dir->ino : 0;
 }
 
