@@ -47,7 +47,7 @@ struct route {
     route_fn *fn;
 };
 extern const struct route files_routes[], tus_routes[], cluster_routes[], login_routes[], web_routes[], quota_routes[], snapshot_routes[];
-extern const struct route metrics_routes[], public_routes[];
+extern const struct route metrics_routes[], public_routes[], protected_routes[];
 
 /* The http_handler_fn of the HTTP port. @arg is the gateway. */
 void gateway_route(void *arg, struct exchange *x, const struct exchange_request *req);

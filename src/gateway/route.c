@@ -23,7 +23,8 @@
 
 /* The first table that has the path is used. */
 static const struct route *const tables[] = {
-    files_routes, tus_routes, cluster_routes, quota_routes, snapshot_routes, metrics_routes, public_routes, login_routes, web_routes,
+    files_routes, tus_routes, cluster_routes, quota_routes, snapshot_routes, metrics_routes, public_routes, protected_routes,
+    login_routes, web_routes,
 };
 
 static bool has_path(const struct route *r, const char *path)

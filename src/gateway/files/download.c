@@ -4,14 +4,14 @@
  * its extension, and with headers that keep a browser from running it as a page. Its first piece is read before the headers are sent, so
  * that a failure still gets an error status. If the file is overwritten before that, the request starts again with the new version.
  *
- * A request for a checksum (?sha256) is passed on to checksum.c. One for a directory goes to list.c, or with ?archive to archive_serve.c,
- * or with ?removed to trash.c.
+ * A request for a checksum (?sha256) is passed on to checksum.c. One for a directory goes to list.c, with ?archive to archive_serve.c,
+ * with ?removed to trash.c, or with ?deleted to deleted_objects.c. With ?version_id, the file is a version in a bucket.
  */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "gateway/files/handlers.h"
+#include "gateway/files/versions.h"
 #include "gateway/http/flags.h"
 #include "gateway/http/types.h"
 #include "pathfs/publish.h"
@@ -104,7 +104,8 @@ static int send_version(struct request *rq, struct pathfs_reader *reader, const 
     return verdict == GO_ON ? send_range(rq, reader, type, etag) : 0;
 }
 
-static int send_file(struct request *rq, const char *name, const struct node *file)
+/* Unless @version is NULL, the file must be that version. It stops being one when a mount writes to it. */
+static int send_file(struct request *rq, const char *name, const struct node *file, const struct bucket_version *version)
 {
     char room[TYPE_SIZE];
     const char *type = content_type(rq->f, file, name, room);
@@ -112,12 +113,22 @@ static int send_file(struct request *rq, const char *name, const struct node *fi
     int r = pathfs_reader_open(rq->f, file->ino, &reader);
 
     for (unsigned retries = 0; r == 0; retries++) {
+        if (version && !bucket_version_is(version, &reader->node))
+            return files_overwritten(rq->x);
         r = send_version(rq, reader, type);
         if (r != -TC_E_CHANGED || exchange_status(rq->x))
             break;
         r = retries < PATHFS_READER_RETRIES ? pathfs_reader_pin(reader) : files_overwritten(rq->x);
     }
     return r;
+}
+
+int files_download_version(struct request *rq, const struct path *path)
+{
+    struct bucket_version version;
+    const int r = bucket_version_find(rq, path, &version);
+
+    return r < 0 ? r : send_file(rq, path->names[path->n - 1], &version.node, &version);
 }
 
 int files_download(struct request *rq, const struct path *path)
@@ -128,12 +139,14 @@ int files_download(struct request *rq, const struct path *path)
     if (r < 0)
         return r;
     if (S_ISREG(p.node.mode))
-        return flag_is_set(rq->x, "sha256") ? files_checksum(rq, path, &p.node) : send_file(rq, path->names[path->n - 1], &p.node);
+        return flag_is_set(rq->x, "sha256") ? files_checksum(rq, path, &p.node) : send_file(rq, path->names[path->n - 1], &p.node, NULL);
     if (!S_ISDIR(p.node.mode))
         return exchange_error(rq->x, 409, "no_file", "access it through a mount", "this is a device, socket or pipe, not a regular file");
     if (read_verdict(rq->x, &p.node) == FAILED) /* It is never 304, because the ETag of a directory does not cover the files in it. */
         return 0;
     if (exchange_has_argument(rq->x, "archive"))
         return files_archive(rq, path, &p);
-    return flag_is_set(rq->x, "removed") ? files_list_trash(rq, path, &p.node) : files_list(rq, path, &p.node);
+    if (flag_is_set(rq->x, "deleted"))
+        return files_list_deleted(rq, path, &p);
+    return flag_is_set(rq->x, "removed") ? files_list_trash(rq, path, &p) : files_list(rq, path, &p);
 }

@@ -12,13 +12,14 @@
 typedef int files_handler_fn(struct request *rq, const struct path *path);
 
 files_handler_fn files_download, files_upload, files_delete, files_mkcol, files_move, files_copy;
-files_handler_fn files_list_versions, files_restore_version, files_restore_bucket_version, files_restore_deleted;
+files_handler_fn files_list_versions, files_download_version, files_restore_version, files_restore_bucket_version, files_restore_deleted;
 /* POST of a form with files. With @single, the response to a form with one file is an object instead of a list. */
 int files_upload_form(struct request *rq, const struct path *dir, bool single);
 
 /* These continue files_download() once that has found a directory or a regular file. */
-int files_list(struct request *rq, const struct path *path, const struct node *dir);
-int files_list_trash(struct request *rq, const struct path *path, const struct node *dir);
+int files_list(struct request *rq, const struct path *path, const struct pathfs_path *dir);
+int files_list_trash(struct request *rq, const struct path *path, const struct pathfs_path *dir);
+int files_list_deleted(struct request *rq, const struct path *path, const struct pathfs_path *dir);
 int files_archive(struct request *rq, const struct path *path, const struct pathfs_path *dir);
 int files_checksum(struct request *rq, const struct path *path, const struct node *file);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Serves GET of a directory: a page of up to 1000 entries as JSON, each with its type, size, mtime and ETag. ?after= continues with the
- * next page. A browser that asks for HTML is redirected to the dashboard instead.
+ * Serves GET of a directory: a page of up to 1000 entries as JSON, each with its type, size, mtime, ETag and protection. ?after=
+ * continues with the next page. A browser that asks for HTML is redirected to the dashboard instead.
  *
  * With ?find=TEXT, only the names in this directory that contain the text, in any case, are listed. Such a page also ends after
  * FIND_ENTRIES entries or FIND_NS of searching, so it can be empty without being the last one.
@@ -13,6 +13,7 @@
 #include "common/base/json_any.h"
 #include "gateway/files/handlers.h"
 #include "gateway/files/name_filter.h"
+#include "gateway/files/protection.h"
 #include "pathfs/walk.h"
 
 #define PAGE 1000
@@ -97,19 +98,29 @@ static json_t *item_json(const struct path *dir, const char *text, const struct 
     return j;
 }
 
-static void send_page(struct request *rq, const struct path *path, const struct listing *l)
+static int send_page(struct request *rq, const struct path *path, const struct pathfs_path *dir, const struct listing *l)
 {
-    char *text = fiber_own(rq->f, path_text(path)), next[24];
+    char *text = fiber_own(rq->f, path_text(path));
     json_t *entries = json_array();
+    json_t *doc = request_own_json(rq, json_pack("{s:o, s:o, s:o, s:b, s:o*}", "path", json_name(text), "entries", entries, "next",
+                                                 l->eof ? json_null() : json_sprintf("%" PRIu64, l->cookie), "read_only",
+                                                 ino_is_view(l->dir->ino), "scanned",
+                                                 l->filter ? json_integer((json_int_t)l->scanned) : NULL));
+    struct lock_expiry expiry = {0};
+    int r = protection_describe(rq, dir, doc);
 
-    for (unsigned i = 0; i < l->n; i++) {
-        if (l->items[i].node.ino)
-            json_array_append_new(entries, item_json(path, text, &l->items[i]));
+    for (const struct item *i = l->items; r == 0 && i < l->items + l->n; i++) {
+        json_t *j;
+
+        if (!i->node.ino)
+            continue;
+        j = item_json(path, text, i);
+        json_array_append_new(entries, j);
+        r = S_ISDIR(i->node.mode) ? protection_describe_top(rq->f, &i->node, j) : lock_describe(rq->f, &expiry, &i->node, j);
     }
-    snprintf(next, sizeof next, "%" PRIu64, l->cookie);
-    exchange_json(rq->x, 200, json_pack("{s:o, s:o, s:o, s:b, s:o*}", "path", json_name(text), "entries", entries, "next",
-                                        l->eof ? json_null() : json_string(next), "read_only", ino_is_view(l->dir->ino), "scanned",
-                                        l->filter ? json_integer((json_int_t)l->scanned) : NULL));
+    if (r == 0)
+        exchange_json(rq->x, 200, json_incref(doc));
+    return r;
 }
 
 /* A browser is sent to the dashboard, which shows what programs get as JSON. */
@@ -124,7 +135,7 @@ static int send_to_dashboard(struct request *rq, const struct path *path)
     return 0;
 }
 
-int files_list(struct request *rq, const struct path *path, const struct node *dir)
+int files_list(struct request *rq, const struct path *path, const struct pathfs_path *dir)
 {
     const char *after = exchange_argument(rq->x, "after"), *why;
     char text[PATH_NAME_MAX + 1], *end = NULL;
@@ -141,7 +152,7 @@ int files_list(struct request *rq, const struct path *path, const struct node *d
     if (why)
         return exchange_error(rq->x, 400, "bad_parameter", "give a part of a file name, percent-encoded", "invalid search text: %s", why);
     l = fiber_alloc(rq->f, sizeof *l, NULL);
-    l->dir = pathfs_dir_open(rq->f, dir->ino, PAGE);
+    l->dir = pathfs_dir_open(rq->f, dir->node.ino, PAGE);
     l->dir->cookie = cookie;
     if (exchange_has_argument(rq->x, "find")) {
         l->filter = fiber_alloc(rq->f, sizeof *l->filter, NULL);
@@ -149,7 +160,5 @@ int files_list(struct request *rq, const struct path *path, const struct node *d
     }
     r = read_page(rq->f, l);
     r = r < 0 ? r : complete_items(rq->f, l);
-    if (r == 0)
-        send_page(rq, path, l);
-    return r;
+    return r < 0 ? r : send_page(rq, path, dir, l);
 }

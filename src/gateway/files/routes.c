@@ -39,6 +39,8 @@ static int serve_method(struct request *rq)
         return 0;
     if (path->n && strcmp(method, "GET") == 0 && flag_is_set(rq->x, "versions"))
         return files_list_versions(rq, path);
+    if (path->n && handlers[i].handler == files_download && exchange_has_argument(rq->x, "version_id"))
+        return files_download_version(rq, path);
     return handlers[i].handler(rq, path);
 }
 

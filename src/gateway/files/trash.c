@@ -12,6 +12,8 @@
 
 #include "common/base/json_any.h"
 #include "gateway/http/flags.h"
+#include "gateway/files/deleted_objects.h"
+#include "gateway/files/protection.h"
 #include "gateway/files/restore_limits.h"
 #include "gateway/files/versions.h"
 #include "gateway/upload/upload.h"
@@ -55,6 +57,9 @@ static json_t *item_json(const struct path *path, uint64_t dir, const struct tra
                       files_type_name(it->mode), "size", (json_int_t)it->bytes, "files", (json_int_t)it->files, "removed",
                       json_time(it->removed), "until", json_time(it->until));
         add_deleter(j, it);
+        if (it->superseded)
+            json_object_update_new(j, json_pack("{s:o, s:o}", "superseded", json_time(it->superseded), "version_time",
+                                                json_time(it->version_time)));
         free(href);
     }
     path_fini(&p);
@@ -62,24 +67,25 @@ static json_t *item_json(const struct path *path, uint64_t dir, const struct tra
     return j;
 }
 
-int files_list_trash(struct request *rq, const struct path *path, const struct node *dir)
+int files_list_trash(struct request *rq, const struct path *path, const struct pathfs_path *dir)
 {
     const char *after = exchange_argument(rq->x, "after");
-    struct trash_list_req req = {.dir = dir->ino, .max = PAGE};
+    struct trash_list_req req = {.dir = dir->node.ino, .max = PAGE};
     json_t *entries = request_own_json(rq, json_array());
     size_t mark = fiber_mark(rq->f);
     struct trash_list_res res;
+    json_t *doc;
+    int r;
 
     if (after && sscanf(after, "%" SCNu64 ".%" SCNu64, &req.after, &req.after_id) != 2)
         return exchange_error(rq->x, 400, "bad_after", "use the value of next from the previous page",
                               "the parameter ?after has an invalid value");
     do {
-        int r = pathfs_trash_list(rq->f, &req, &res);
-
+        r = pathfs_trash_list(rq->f, &req, &res);
         if (r < 0)
             return r;
         for (uint32_t i = 0; i < res.items.n; i++) {
-            json_t *j = item_json(path, dir->ino, &res.items.items[i]);
+            json_t *j = item_json(path, dir->node.ino, &res.items.items[i]);
 
             if (j)
                 json_array_append_new(entries, j);
@@ -88,10 +94,13 @@ int files_list_trash(struct request *rq, const struct path *path, const struct n
         req.after_id = res.after_id;
         fiber_release(rq->f, mark);
     } while (!res.eof && json_array_size(entries) < PAGE);
-    exchange_json(rq->x, 200, json_pack("{s:o, s:I, s:O, s:o}", "path", files_path_json(path), "keep_seconds", (json_int_t)res.keep,
-                                        "entries", entries, "next",
-                                        res.eof ? json_null() : json_sprintf("%" PRIu64 ".%" PRIu64, res.after, res.after_id)));
-    return 0;
+    doc = request_own_json(rq, json_pack("{s:o, s:I, s:O, s:o}", "path", files_path_json(path), "keep_seconds", (json_int_t)res.keep,
+                                         "entries", entries, "next",
+                                         res.eof ? json_null() : json_sprintf("%" PRIu64 ".%" PRIu64, res.after, res.after_id)));
+    r = protection_describe(rq, dir, doc);
+    if (r == 0)
+        exchange_json(rq->x, 200, json_incref(doc));
+    return r;
 }
 
 /* ---- restoring ---- */

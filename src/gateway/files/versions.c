@@ -2,7 +2,7 @@
 /*
  * GET with ?versions: the distinct states that a file has in the snapshots of its directory, in the trash, and now. The snapshots are
  * looked at one after the other, because there are some dozens, and the client has most of the answers after the first time. In a
- * versioned bucket, the list also has the versions that S3 shows, which a POST with ?version_id restores.
+ * versioned bucket, the list also has the versions that S3 shows, which ?version_id downloads or restores.
  */
 #include "gateway/files/versions.h"
 
@@ -12,6 +12,8 @@
 
 #include "common/base/json_any.h"
 #include "common/wire/schedule.h"
+#include "gateway/files/protection.h"
+#include "gateway/http/flags.h"
 #include "gateway/upload/upload.h"
 #include "namespace/history.h"
 #include "namespace/journal_rule.h"
@@ -26,6 +28,8 @@ struct search {
     struct pathfs_path at;
     struct node current;
     struct history history;
+    json_t *details; /* NULL, or the further keys of the versions in the bucket and the trash, by detail_name() */
+    struct lock_expiry expiry;
 };
 
 const struct path *version_path(struct fiber *f, const struct path *path, const char *name)
@@ -38,10 +42,46 @@ const struct path *version_path(struct fiber *f, const struct path *path, const 
     return there;
 }
 
+#define DETAIL_NAME_SIZE 24
+
+static const char *detail_name(bool in_trash, uint64_t id, char out[DETAIL_NAME_SIZE])
+{
+    snprintf(out, DETAIL_NAME_SIZE, "%c%" PRIx64, in_trash ? 't' : 'v', id);
+    return out;
+}
+
+static int note_locks(struct search *s, const struct version_list_res *res)
+{
+    char name[DETAIL_NAME_SIZE];
+    int r = 0;
+
+    for (uint32_t i = 0; r == 0 && i < res->items.n; i++) {
+        const struct version_item *it = &res->items.items[i];
+        const struct node file = node_of(&it->attr);
+        json_t *detail = json_object();
+
+        json_object_set_new(s->details, detail_name(false, it->id, name), detail);
+        r = lock_describe(s->rq->f, &s->expiry, &file, detail);
+    }
+    return r;
+}
+
+static void note_deleted_versions(struct search *s, const struct trash_list_res *res)
+{
+    char name[DETAIL_NAME_SIZE];
+
+    for (uint32_t i = 0; i < res->items.n; i++) {
+        const struct trash_item *it = &res->items.items[i];
+
+        if (it->superseded)
+            json_object_set_new(s->details, detail_name(true, it->id, name), json_pack("{s:o}", "superseded", json_time(it->superseded)));
+    }
+}
+
 /* Older clusters refuse to list the trash. Only the snapshots of the file's own directory have URLs that restore it. */
 static int ask(void *arg, unsigned dir, uint16_t type, void *req, void *res)
 {
-    const struct search *s = arg;
+    struct search *s = arg;
     const struct node *node = pathfs_parent(&s->at) - dir;
     struct fiber *f = s->rq->f;
     int r;
@@ -60,6 +100,10 @@ static int ask(void *arg, unsigned dir, uint16_t type, void *req, void *res)
     r = pathfs_decode_reply(f, PATHFS_CALL(f, tc_leader_request, type, req, pathfs_on_bytes), schema_of(type, WIRE_REPLY), res);
     if (r == 0 && type == MSG_VERSION_LIST && !node->versioning)
         versions_keep_below(res, node->btime);
+    if (r == 0 && type == MSG_VERSION_LIST && s->details)
+        r = note_locks(s, res);
+    if (r == 0 && type == MSG_TRASH_LIST && s->details)
+        note_deleted_versions(s, res);
     return r < 0 && type == MSG_TRASH_LIST && !failure_is_temporary(r) ? -TC_E_NODATA : r;
 }
 
@@ -183,14 +227,27 @@ static int keep_beside(struct request *rq, struct pathfs_name at)
 
 int version_prepare_replacement(struct request *rq, const struct path *path)
 {
+    struct protection protection = {0};
     struct pathfs_path p;
-    int r = files_resolve(rq, path, PATHFS_PARENT, &p);
+    int r = files_resolve(rq, path, PATHFS_OPTIONAL, &p);
 
     if (r < 0)
         return failure_is_temporary(r) ? r : 0; /* Without its directory, there is nothing to replace. */
-    r = check_journals(rq, pathfs_last(&p));
-    r = r < 0 ? r : is_kept(rq, path, &p);
+    r = lock_check_replace(rq->f, &p.node);
+    r = r < 0 ? r : check_journals(rq, pathfs_last(&p));
+    r = r < 0 ? r : protection_find(rq, &p, &protection);
+    r = r < 0 ? r : protection.keeps_all_files ? 1 : is_kept(rq, path, &p);
     return r == 0 ? keep_beside(rq, pathfs_last(&p)) : MIN(r, 0);
+}
+
+void version_respond(struct request *rq, bool replaced, json_t *report)
+{
+    if (json_object_size(report) > 0) {
+        exchange_json(rq->x, replaced ? 200 : 201, report);
+        return;
+    }
+    json_decref(report);
+    exchange_empty(rq->x, replaced ? 204 : 201);
 }
 
 static json_t *snapshots_json(const struct version_place *place)
@@ -208,11 +265,13 @@ static json_t *version_json(const struct search *s, const struct file_version *v
     const char *where = version_where(version);
     json_t *j = json_pack("{s:s, s:I, s:i}", "where", where, "size", (json_int_t)version->size, "same", (int)version->same);
     struct fiber *f = s->rq->f;
-    char id[VERSION_ID_SIZE];
+    char id[VERSION_ID_SIZE], name[DETAIL_NAME_SIZE];
 
     if (o->version_id)
         json_object_update_new(j, json_pack("{s:s, s:b}", "version_id", version_id_format(o->version_id, id), "delete_marker",
                                             o->is_marker));
+    if (version->at == VERSION_NOW && o->has_row)
+        json_object_set_new(j, "in_bucket", json_true());
     if (version->at != VERSION_NOW)
         json_object_set_new(j, "when", json_time(version->at));
     if (o->snapshot) {
@@ -221,7 +280,11 @@ static json_t *version_json(const struct search *s, const struct file_version *v
         json_object_set_new(j, "href", json_string(fiber_own(f, path_href(version_path(f, s->path, o->snapshot), NULL, false))));
     } else if (o->trash_id) {
         json_object_set_new(j, "id", json_sprintf("%" PRIu64, o->trash_id));
+    } else if (o->has_row && !o->is_marker) {
+        json_object_set_new(j, "href", json_sprintf("%s?version_id=%s", (const char *)fiber_own(f, path_href(s->path, NULL, false)), id));
     }
+    if (o->has_row || o->trash_id)
+        json_object_update(j, json_object_get(s->details, detail_name(!o->has_row, o->has_row ? o->version_id : o->trash_id, name)));
     return j;
 }
 
@@ -237,12 +300,13 @@ int files_list_versions(struct request *rq, const struct path *path)
 {
     struct search *s;
     struct pathfs_path p;
-    json_t *list;
+    json_t *list, *doc;
     int r = resolve_existing(rq, path, &p);
 
     if (r < 0)
         return r;
     s = search_new(rq, path, &p);
+    s->details = request_own_json(rq, json_object());
     r = history_collect(&s->history);
     if (r < 0)
         return r;
@@ -253,16 +317,40 @@ int files_list_versions(struct request *rq, const struct path *path)
     list = json_array();
     for (size_t i = 0; i < s->history.n; i++)
         json_array_append_new(list, version_json(s, &s->history.list[i]));
-    exchange_json(rq->x, 200, json_pack("{s:o, s:o, s:o*}", "path", files_path_json(path), "versions", list, "truncated",
-                                        s->history.truncated ? json_true() : NULL));
+    doc = request_own_json(rq, json_pack("{s:o, s:o, s:o*}", "path", files_path_json(path), "versions", list, "truncated",
+                                         s->history.truncated ? json_true() : NULL));
+    r = s->history.list[0].at == VERSION_NOW ? lock_describe(rq->f, &s->expiry, &s->current, json_array_get(list, 0)) : 0;
+    r = r < 0 ? r : protection_describe(rq, &p, doc);
+    if (r == 0)
+        exchange_json(rq->x, 200, json_incref(doc));
+    return r;
+}
+
+/* ---- one version of a bucket ---- */
+
+#define VERSIONS_HINT "list the file's versions with ?versions"
+
+/* Returns 0 after responding if the request names no version, or has a parameter that does not apply to one. */
+static uint64_t requested_version(struct exchange *x)
+{
+    const char *text = exchange_argument(x, "version_id");
+    const uint64_t id = version_id_parse(text ? text : "");
+
+    if (id && !exchange_has_argument(x, "version") && !exchange_has_argument(x, "restore") && !flag_is_set(x, "sha256"))
+        return id;
+    exchange_error(x, 400, "bad_version", VERSIONS_HINT, "expected only one version, as ?version_id with 16 hexadecimal digits or null");
     return 0;
 }
 
-/* ---- restoring a version of a bucket ---- */
-
-/* Sets the bucket and the key of @req to the nearest directory that lists its version. */
-static int locate(struct search *s, struct versioning_req *req)
+static int no_such_version(struct exchange *x)
 {
+    return exchange_error(x, 404, "no_version", VERSIONS_HINT, "the file has no such previous version");
+}
+
+/* Sets the bucket and the key of @req to the nearest directory that lists its version, and @out to its row. */
+static int locate(struct search *s, struct versioning_req *req, struct bucket_version *out)
+{
+    *out = (struct bucket_version){.id = req->id};
     for (unsigned dir = 0; dir < s->history.n_dirs; dir++) {
         struct version_list_req find = {.prefix = wire_str_of(s->history.paths[dir]), .exact = true, .id = req->id, .max = 1};
         struct version_list_res res = {0};
@@ -270,10 +358,39 @@ static int locate(struct search *s, struct versioning_req *req)
 
         req->bucket = find.dir;
         req->key = find.prefix;
-        if (r < 0 || (res.items.n && res.items.items[0].has_attr))
+        if (r < 0)
             return r;
+        out->versioned_since = res.versioned_since;
+        if (res.items.n && res.items.items[0].has_attr) {
+            out->node = node_of(&res.items.items[0].attr);
+            return 0;
+        }
     }
     return -TC_E_NODATA;
+}
+
+bool bucket_version_is(const struct bucket_version *version, const struct node *file)
+{
+    return S_ISREG(file->mode) && version_id_of(VERSION_IDENTITY(file), version->versioned_since) == version->id;
+}
+
+int bucket_version_find(struct request *rq, const struct path *path, struct bucket_version *out)
+{
+    struct versioning_req req = {.id = requested_version(rq->x)};
+    struct pathfs_path p;
+    int r = req.id ? resolve_existing(rq, path, &p) : -TC_E_CANCELLED;
+
+    if (r < 0)
+        return r;
+    r = locate(search_new(rq, path, &p), &req, out);
+    if (r == 0) {
+        r = pathfs_refer(rq->f, out->node.ino, &out->node);
+    } else if (r == -TC_E_NODATA && out->versioned_since && !*p.rest) { /* The current file may have no row yet. */
+        r = pathfs_resolve_last(rq->f, &p);
+        out->node = p.node;
+        r = r < 0 || bucket_version_is(out, &out->node) ? r : -TC_E_NODATA;
+    }
+    return r == -TC_E_NODATA || pathfs_is_gone(r) ? no_such_version(rq->x) : r;
 }
 
 static int restore_located(struct request *rq, const struct path *path, struct versioning_req req)
@@ -294,24 +411,24 @@ static int restore_located(struct request *rq, const struct path *path, struct v
     req.no_replace = !p.node.ino;
     r = pathfs_versioning(rq->f, req, files_user(rq), &res);
     if (r == 0)
-        exchange_empty(rq->x, p.node.ino ? 204 : 201);
+        version_respond(rq, p.node.ino != 0, json_pack("{s:o*}", "permissions_reduced", res.closed ? json_true() : NULL));
     return r == -TC_E_EXIST ? -TC_E_CHANGED : r;
 }
 
 int files_restore_bucket_version(struct request *rq, const struct path *path)
 {
-    const char *id = exchange_argument(rq->x, "version_id"), *hint = "list the file's versions with ?versions";
-    struct versioning_req req = {.op = VERSIONING_RESTORE, .id = version_id_parse(id ? id : "")};
+    struct versioning_req req = {.op = VERSIONING_RESTORE, .id = requested_version(rq->x)};
+    struct bucket_version version;
     struct pathfs_path p;
     int r;
 
-    if (!req.id || exchange_has_argument(rq->x, "version") || exchange_has_argument(rq->x, "restore"))
-        return exchange_error(rq->x, 400, "bad_version", hint, "expected one version, as ?version_id with 16 hexadecimal digits or null");
+    if (!req.id)
+        return 0;
     r = resolve_existing(rq, path, &p);
-    r = r < 0 ? r : locate(search_new(rq, path, &p), &req);
+    r = r < 0 ? r : locate(search_new(rq, path, &p), &req, &version);
     r = r < 0 ? r : restore_located(rq, path, req);
     if (r == -TC_E_NODATA)
-        return exchange_error(rq->x, 404, "no_version", hint, "the file has no such previous version");
+        return no_such_version(rq->x);
     if (r == -TC_E_OPNOTSUPP || r == -TC_E_MLINK)
         return exchange_error(rq->x, 409, "no_clone", "copy the version through S3 instead",
                               "that version cannot be cloned, or the current file has other hard links");

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
-static const char *const flags[] = {"below", "fault_tolerant", "over", "recursive", "removed", "restore", "sha256", "versions"};
+static const char *const flags[] = {"below", "deleted", "fault_tolerant", "over", "recursive", "removed", "restore", "sha256", "versions"};
 static const char *const true_words[] = {"", "1", "true", "t", "yes", "y", "on"};
 static const char *const false_words[] = {"0", "false", "f", "no", "n", "off"};
 
