@@ -2,9 +2,11 @@
 web_files = custom_target('web_files', output: 'web_files.c',
   input: files('web/index.html', 'web/icon.svg', 'web/page.css', 'web/actions.js', 'web/activity.js',
     'web/api.js', 'web/chart.js', 'web/classes.js', 'web/clients.js',
-    'web/damaged.js', 'web/dialogs.js', 'web/directory.js', 'web/errors.js', 'web/events.js', 'web/file-operations.js', 'web/files.js', 'web/format.js',
+    'web/damaged.js', 'web/deleted.js', 'web/dialogs.js', 'web/directory.js', 'web/errors.js', 'web/events.js',
+    'web/file-operations.js', 'web/files.js', 'web/format.js',
     'web/health.js', 'web/listing.js', 'web/login.js', 'web/overview.js', 'web/page.js', 'web/paths.js', 'web/performance.js',
-    'web/preview.js', 'web/public.js', 'web/quotas.js', 'web/replicas.js', 'web/servers.js', 'web/snapshots.js', 'web/trash.js',
+    'web/preview.js', 'web/protection.js',
+    'web/public.js', 'web/quotas.js', 'web/replicas.js', 'web/servers.js', 'web/snapshots.js', 'web/trash.js',
     'web/ui.js', 'web/upload-controls.js', 'web/upload-queue.js', 'web/versions.js'),
   command: [find_program('web/embed.py'), '@OUTPUT@', '@INPUT@'])
 

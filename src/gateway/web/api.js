@@ -57,7 +57,7 @@ export const sendJson = (method, address, body) => fetchJson(address, {method, h
  * @template T
  * @param {string} address
  * @param {number} limit
- * @param {(entries: T[]) => boolean} [each]
+ * @param {(entries: T[], page: Page<T>) => boolean} [each]
  * @returns {Promise<Page<T>>}
  */
 export async function fetchPages(address, limit, each) {
@@ -67,7 +67,7 @@ export async function fetchPages(address, limit, each) {
     const page = await fetchJson(after ? `${address}${address.includes('?') ? '&' : '?'}after=${encodeURIComponent(after)}` : address);
     entries.push(...page.entries);
     after = page.next;
-    if (!after || entries.length >= limit || each?.(entries) === false) return {...page, entries, partial: !!after};
+    if (!after || entries.length >= limit || each?.(entries, page) === false) return {...page, entries, partial: !!after};
   }
 }
 

@@ -80,8 +80,11 @@ export function showSuccess(text) {
   const line = message('ok', sentence(text), []);
   setTimeout(() => line.remove(), 6000);
 }
+// A success with @warnings stays like an error.
+/** @param {string} text @param {(string | Absent)[]} warnings */
+export const showResult = (text, warnings) => { warnings.length ? message('warning', text, warnings) : showSuccess(text); };
 /** @param {string} text @param {...(string | Absent)} details */
 export const showError = (text, ...details) => { message('error', text, details); };
 /** @param {unknown} e @param {About} [about] */
 export const showFailure = (e, about) => showError(...explain(e, about));
-export const dismissError = () => document.querySelector('#said .line.error')?.remove();
+export const dismissError = () => document.querySelector('#said .line:not(.ok)')?.remove();

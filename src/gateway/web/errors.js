@@ -32,8 +32,9 @@ const TEXTS = {
   bad_name: (it, to) => [`${to.name || it} is not a valid name.`, 'A name can be up to 255 bytes long and cannot be “.” or “..”.'],
   reserved: () => ['The name “.tercet” is reserved for Tercet.'],
   read_only: () => ['Snapshots are read-only.'],
-  has_snapshots: it => [`${it} cannot be deleted, because it or one of its subdirectories has snapshots or S3 versions.`,
-    'Delete those first.'],
+  has_snapshots: it => [`${it} cannot be deleted, because it contains snapshots or a versioned bucket that is not empty.`,
+    'Nothing in it was deleted. Delete the snapshots, and all versions through S3, first.'],
+  partly_deleted: it => [`${it} was only partly deleted.`, 'Check what is left of it, then try again.'],
   changed: it => [`${it} was modified by someone else in the meantime.`, 'Check it, then try again.'],
   no_file: it => [`${it} is not a regular file.`],
   link_outside: it => [`${it} is behind a symbolic link that leads outside the files served here.`],
@@ -42,6 +43,8 @@ const TEXTS = {
   full: it => [`There is no space for ${it}, because the cluster is full.`, isOperator() ? 'Delete files or add storage nodes.' : ADMIN],
   too_large: it => [`${it} exceeds the maximum upload size.`],
   not_removed: it => [`${it} is no longer in the trash.`],
+  objects_deleted: it => [`The directory ${it} was restored, but objects in it are still deleted.`,
+    'Restore them from the list of deleted objects in its Trash view.'],
   no_version: it => [`That version of ${it} no longer exists.`],
   journal: it => [`${it} was not restored, because its SQLite journal would corrupt it.`, 'Close the database first.'],
   no_job: () => ['The gateway has lost track of this operation.', 'The Servers page shows its result.'],
@@ -55,8 +58,8 @@ const MALFORMED = new Set(['bad_after', 'bad_archive', 'bad_argument', 'bad_dept
   'digest', 'no_form', 'no_header', 'no_length', 'part', 'repeated_header', 'too_long', 'transfer_encoding', 'version']);
 // The gateway's suggested action is shown for these codes. The empty code is that of the dashboard's own errors.
 const ADVICE_FOR_ALL = new Set(['', 'beside', 'changed', 'device', 'foreign_host', 'full', 'in_use', 'link_loop', 'link_outside',
-  'no_file', 'no_parent', 'no_quota', 'no_snapshot', 'no_snapshots', 'no_users', 'other_tree', 'overloaded', 'overwritten', 'quota',
-  'quota_limit', 'snapshot_limit', 'stopped', 'too_deep', 'too_few', 'too_large', 'too_many']);
+  'no_file', 'no_parent', 'no_quota', 'no_snapshot', 'no_snapshots', 'no_users', 'not_versioned', 'other_tree', 'overloaded',
+  'overwritten', 'quota', 'quota_limit', 'snapshot_limit', 'stopped', 'too_deep', 'too_few', 'too_large', 'too_many']);
 // For these, it needs access to the servers.
 const ADVICE_FOR_OPERATORS = new Set(['busy', 'failed', 'forbidden', 'has_snapshots', 'is_down', 'nobody_waits', 'old_link',
   'snapshot_policy', 'too_old']);

@@ -1,13 +1,13 @@
 // The dialogs and requests that create a directory, and that rename, move or delete files and directories. Nothing is overwritten. An
 // operation on several entries continues after a failure, and reports how many of them succeeded.
-import {draw, fetchJson, fetchPages} from './api.js';
+import {ApiError, draw, fetchJson, fetchPages} from './api.js';
 import {field, form, question, showError, showSuccess} from './dialogs.js';
 import {explain} from './errors.js';
 import {number, plural, quoted, size, withoutHidden} from './format.js';
 import {reload} from './listing.js';
 import {ROOT, bare, leaf, nameOf, parent, pathOf, resolve, view} from './paths.js';
+import {mixedPromise, trashPromise} from './protection.js';
 import {quotaAddress, refreshSpace} from './quotas.js';
-import {retention} from './trash.js';
 import {fill, find, h, icon, waiting} from './ui.js';
 
 const AT_ONCE = 4, ERRORS_SHOWN = 3, PICKER_MAX = 5000;
@@ -61,10 +61,13 @@ export const makeDirectory = here => form({title: 'New directory', fields: field
     location.hash = view(`${resolve(here, name)}/`);
   }});
 
-/** @param {Entry} e @param {string} here */
-export function rename(e, here) {
+/** @param {Protection} [protection] */
+const historyStays = protection => protection?.versioning ? 'Previous versions stay under the old name.' : undefined;
+
+/** @param {Entry} e @param {string} here @param {Protection} [protection] */
+export function rename(e, here, protection) {
   const shown = withoutHidden(e.name), dot = isDirectory(e) ? 0 : shown.lastIndexOf('.');
-  return form({title: `Rename ${quoted(e.name)}`, button: 'Rename',
+  return form({title: `Rename ${quoted(e.name)}`, button: 'Rename', text: historyStays(protection),
     fields: field('New name', 'name', shown, {required: true, 'data-select': dot > 0 ? dot : shown.length}),
     about: ({name}) => ({name: e.name, to: destination(resolve(here, name))}),
     async submit({name}) {
@@ -104,13 +107,19 @@ function directoryPicker(start, excluded) {
   return {fields: [label, list], chosen: () => input.value === withoutHidden(pathOf(at)) ? at : `${resolve(start, input.value)}/`};
 }
 
-/** @param {Entry[]} list @param {string} here */
-export async function move(list, here) {
+/** @param {Entry[]} list @param {string} href */
+async function checkDestination(list, href) {
+  if ((await fetchJson(href)).protection && list.some(isDirectory)) throw new ApiError(409, {error: 'other_tree'});
+}
+
+/** @param {Entry[]} list @param {string} here @param {Protection} [protection] */
+export async function move(list, here, protection) {
   const {fields, chosen} = directoryPicker(here, new Set(list.map(e => e.href)));
   /** @type {ErrorTexts} */
-  const texts = {not_found: it => [`The directory ${it} does not exist.`], not_directory: it => [`${it} is not a directory.`]};
-  if (!await form({title: `Move ${describe(list)}`, fields, button: 'Move', about: () => ({name: pathOf(chosen()), texts}),
-    submit: () => fetchJson(chosen())})) return;
+  const texts = {not_found: it => [`The directory ${it} does not exist.`], not_directory: it => [`${it} is not a directory.`],
+    other_tree: it => [`Directories cannot be moved to ${it}, because it is versioned or write-once.`]};
+  if (!await form({title: `Move ${describe(list)}`, text: historyStays(protection), fields, button: 'Move',
+    about: () => ({name: pathOf(chosen()), texts}), submit: () => checkDestination(list, chosen())})) return;
   /** @param {Entry} e */
   const target = e => chosen() + leaf(e.href);
   await forEach(list, ['Moving', 'Moved'], e => moveTo(e, target(e)),
@@ -128,10 +137,32 @@ async function contents(list) {
   return `This deletes the directory and everything in it${usage?.files ? ` (${plural(usage.files, 'file')}, ${size(usage.bytes)})` : ''}.`;
 }
 
-/** @param {Entry[]} list @param {string} here */
-export async function remove(list, here) {
-  const directories = list.map(e => isDirectory(e) ? e.href : here);
-  const text = (await Promise.all([contents(list), retention(directories, list.length === 1 ? 'it' : 'them')])).join(' ');
+// Whether that can be undone. A bucket keeps only regular files.
+/** @param {Entry[]} list @param {string} here @param {Protection} [protection] */
+function undo(list, here, protection) {
+  const directories = list.map(e => isDirectory(e) ? e.href : here), it = list.length === 1 ? 'it' : 'them';
+  if (!protection?.versioning || !list.some(e => e.type === 'file' || isDirectory(e))) return trashPromise(directories, it);
+  if (!protection.keeps_all_files) return mixedPromise(directories);
+  return list.length === 1 && !isDirectory(list[0])
+    ? 'The bucket keeps it as a previous version, which you can restore from the list of deleted objects.'
+    : 'The bucket keeps the files as previous versions, which you can restore one by one from the list of deleted objects.';
+}
+
+// What would make the gateway refuse to delete a directory.
+/** @param {Entry[]} list @param {Protection} [protection] */
+function obstacles(list, protection) {
+  if (!list.some(isDirectory)) return '';
+  const what = protection?.versioning ? 'snapshots' : protection ? 'snapshots or locked files'
+    : 'snapshots, locked files or a versioned bucket that is not empty';
+  return list.length === 1 ? `Nothing is deleted if it contains ${what}.` : `A directory is left unchanged if it contains ${what}.`;
+}
+
+/** @param {Entry[]} list @param {string} here @param {Protection} [protection] */
+export async function remove(list, here, protection) {
+  const text = (await Promise.all([contents(list), undo(list, here, protection), obstacles(list, protection)])).join(' ').trim();
   if (!await question({title: `Delete ${describe(list)}?`, text, buttons: [['yes', 'Delete', 'main danger']]})) return;
-  await forEach(list, ['Deleting', 'Deleted'], e => fetchJson(e.href + (isDirectory(e) ? '?recursive' : ''), {method: 'DELETE'}));
+  /** @type {ErrorTexts} */
+  const texts = {forbidden: it => [`${it} cannot be deleted, because it is locked or contains a locked file.`, 'Nothing was deleted.']};
+  await forEach(list, ['Deleting', 'Deleted'], e => fetchJson(e.href + (isDirectory(e) ? '?recursive' : ''), {method: 'DELETE'}),
+    () => ({texts}));
 }

@@ -7,6 +7,7 @@ import {LIMIT, listing} from './listing.js';
 import {isOperator, may} from './login.js';
 import {ROOT, bare, encode, inSnapshot, leaf, nameOf, parent, view} from './paths.js';
 import {forgetPreview, preview} from './preview.js';
+import {canDelete, canMove, entryNote, protectionNotice, restriction} from './protection.js';
 import {loadReplicas, replicas} from './replicas.js';
 import {bar, cell, emptyPanel, fileIcon, h, icon, memoized, notice, timeTag, waiting} from './ui.js';
 import {acceptDrops, uploadButtons, uploadProgress} from './upload-controls.js';
@@ -23,7 +24,8 @@ const ORDERS = {name: (a, b) => collator.compare(a.name, b.name), size: (a, b) =
 let order = 'name', descending = false;
 // The state of the current directory. `anchor` is the row that was clicked last, and `open` is the href of the open file, if any.
 /** @param {string} here */
-const initialState = here => ({here, filter: '', shown: ROWS, checked: new Set(), anchor: '', open: '', panel: 'Preview', reveal: false});
+const initialState = here => ({here, filter: '', shown: ROWS, checked: new Set(), anchor: '', open: '', panel: 'Preview', reveal: false,
+  protection: /** @type {Protection | undefined} */ (undefined)});
 let at = initialState('');
 
 // ---- the open file ----
@@ -45,10 +47,14 @@ function panels(e, health) {
 }
 
 /** @param {Entry[]} list @param {boolean} writable */
-const changeButtons = (list, writable) => writable && [
-  list.length === 1 && h('button', {onclick: () => rename(list[0], at.here)}, 'Rename'),
-  h('button', {onclick: () => move(list, at.here)}, 'Move'),
-  h('button', {class: 'danger', onclick: () => remove(list, at.here)}, 'Delete')];
+function changeButtons(list, writable) {
+  const {here, protection} = at, movable = list.every(e => canMove(e, protection));
+  return writable && [
+    movable && list.length === 1 && h('button', {onclick: () => rename(list[0], here, protection)}, 'Rename'),
+    movable && h('button', {onclick: () => move(list, here, protection)}, 'Move'),
+    list.every(e => canDelete(e, protection)) && h('button', {class: 'danger', onclick: () => remove(list, here, protection)}, 'Delete'),
+    [...new Set(list.map(e => restriction(e, protection)))].map(text => text && h('span', {class: 'soft'}, text))];
+}
 
 /** @param {Entry[]} list */
 function downloadButton(list) {
@@ -88,7 +94,7 @@ function row(e, rows, writable, health) {
   return [h('tr', {'data-key': e.href, class: open && 'open'},
     checkbox(`Select ${e.name}`, {'.checked': at.checked.has(e.href), onclick(click) { check(rows, e, this.checked, click.shiftKey); }}),
     h('th', {scope: 'row'}, h('div', null, fileIcon(e.type),
-      h('a', {class: 'name', ...(isDirectory(e) ? {href: view(e.href)} : toggle)}, e.name))),
+      h('a', {class: 'name', ...(isDirectory(e) ? {href: view(e.href)} : toggle)}, e.name)), entryNote(e)),
     cell('Size', isDirectory(e) ? '' : e.type === 'symlink' ? 'Link' : size(e.size)),
     cell('Modified', timeTag(e.mtime)),
     h('td', {class: 'last'}, h('a', {class: 'button quiet', ...toggle, 'aria-label': `Actions for ${e.name}`}, icon('more')))),
@@ -188,8 +194,10 @@ export function files(here, href, health) {
     forgetPreview();
   }
   const list = listing(here, at.filter), writable = may('write') && !inSnapshot(here) && !list.readOnly;
+  at.protection = list.protection;
   acceptDrops(writable && here);
   return [
+    protectionNotice(list.protection, list.protection?.versioning && [' ', h('a', {href: view(here, 'trash')}, 'Show deleted objects')]),
     toolbar(writable),
     uploadProgress(here),
     batch && batch.of > 1 && h('div', {class: 'panel sending', 'data-key': 'batch'}, `${batch.verb} ${plural(batch.of, 'item')}…`,

@@ -17,15 +17,15 @@ async function load(list, address, isWanted) {
   const first = !list.entries;
   list.busy = true;
   try {
-    const {entries, partial, read_only: readOnly} = await fetchPages(address, LIMIT, some => {
+    const {entries, partial, read_only: readOnly, protection} = await fetchPages(address, LIMIT, (some, page) => {
       if (isWanted() && first && !list.entries?.length) {
-        Object.assign(list, {entries: [...some], partial: true});
+        Object.assign(list, {entries: [...some], partial: true, protection: page.protection});
         draw();
       }
       return isWanted();
     });
     if (JSON.stringify(list.entries) !== JSON.stringify(entries)) list.entries = entries;
-    Object.assign(list, {partial, readOnly, error: null});
+    Object.assign(list, {partial, readOnly, protection, error: null});
   } catch (e) {
     if (first || toApiError(e).status === 404) list.error = toApiError(e);
   }
@@ -57,7 +57,7 @@ export function reload() {
 const due = ({busy, at = Date.now(), error, entries = []}) =>
   !busy && Date.now() - at > (error || entries.length <= LARGE ? REFRESH_MS : LARGE_REFRESH_MS);
 
-// Returns {entries, partial, readOnly, busy, error, searched}. Unless searched is set, the caller has to apply @filter to the entries.
+// Unless the result has `searched`, the caller has to apply @filter to its entries.
 /** @param {string} here @param {string} filter @returns {Listing} */
 export function listing(here, filter) {
   if (listed.address !== here || due(listed)) list(here);
@@ -67,5 +67,5 @@ export function listing(here, filter) {
   }
   const address = `${here}?find=${encodeURIComponent(filter)}`;
   if (found.address !== address) search(address, TYPING_MS);
-  return {...found, readOnly: listed.readOnly, searched: true};
+  return {...found, readOnly: listed.readOnly, protection: listed.protection, searched: true};
 }

@@ -1,5 +1,5 @@
 // The Overview page: whether the data is available, which problems the cluster has and what to do about them, followed by its capacity,
-// activity, servers, backups and public buckets.
+// activity, servers, backups, and versioned and public buckets.
 import {draining} from './actions.js';
 import {chart} from './chart.js';
 import {classesPanel} from './classes.js';
@@ -7,6 +7,7 @@ import {damagedPanel} from './damaged.js';
 import {DASH, duration, number, opsRate, percent, plural, sentence, size, throughput, timestamp} from './format.js';
 import {nodesOf, replication} from './health.js';
 import {history, points} from './performance.js';
+import {protectionPanel} from './protection.js';
 import {publicPanel} from './public.js';
 import {bar, figure, h, icon, state, withCommands} from './ui.js';
 
@@ -115,7 +116,7 @@ export function overview({status, leader, error, health: {kind = '', title, deta
     leader && !error && classesPanel(leader),
     !error && activity(),
     status && !error && servers(status, leader),
-    leader && !error && [backups(leader), publicPanel()],
+    leader && !error && [backups(leader), protectionPanel(leader), publicPanel()],
     notes.length > 0 && h('section', null, h('h2', null, 'Notes'), h('ul', {class: 'problems panel'}, notes.map(p => problem(p, problems)))),
   ];
 }

@@ -46,7 +46,8 @@ function content(file) {
   if (!file.size) return note('This file is empty.');
   if (isImage && file.size > IMAGE_MAX) return note(`Images larger than ${size(IMAGE_MAX)} have no preview.`);
   if (isImage) return c.broken ? note('This image cannot be displayed.') : h('img', {'data-key': key, alt: `Preview of ${file.name}`,
-    src: `${file.href}?etag=${encodeURIComponent(tag)}`, onerror() { c.broken = true; changed(); }}); // The argument bypasses the cache.
+    src: `${file.href}${file.href.includes('?') ? '&' : '?'}etag=${encodeURIComponent(tag)}`, // The argument bypasses the cache.
+    onerror() { c.broken = true; changed(); }});
   if (fresh) load(c, file);
   if (c.error) return state('error', explain(c.error, file)[0]);
   if (c.text === undefined) return waiting('Loading the preview…');

@@ -1,28 +1,21 @@
-// The Trash view of a directory, which lists what was deleted in or below it and restores entries. retention() tells other dialogs
-// whether a deletion can be undone.
+// The Trash view of a directory, which lists what was deleted in or below it and restores entries. In a versioned bucket, it
+// begins with the deleted objects, which are not in the trash.
 import {draw, fetchJson, fetchPages, poll, refetch} from './api.js';
-import {showFailure, showSuccess} from './dialogs.js';
+import {deletedObjects, refreshDeleted} from './deleted.js';
+import {showFailure, showResult} from './dialogs.js';
 import {errorPanel} from './errors.js';
-import {DASH, duration, number, plural, quoted, size} from './format.js';
+import {DASH, duration, number, plural, quoted, size, timestamp} from './format.js';
 import {reload} from './listing.js';
 import {may} from './login.js';
-import {nameOf} from './paths.js';
+import {nameOf, pathOf, view} from './paths.js';
+import {protectedBuckets, protectionNotice, restoreWarnings} from './protection.js';
 import {refreshSpace} from './quotas.js';
 import {buttonsCell, cell, emptyPanel, fileIcon, h, notice, table, timeTag, waiting} from './ui.js';
 
 const LIMIT = 5000, ROWS = 200; // entries that are kept in memory, and rows that are rendered at a time
+const BUCKETS = 10; // that the notice about deleted objects names
 
 let at = {here: '', filter: '', shown: ROWS};
-
-// Tells a user who is about to delete or replace @what whether that can be undone, by the retention of each of @directories.
-/** @param {string[]} directories @param {string} what @param {string} otherwise what follows if the trash is off */
-export async function retention(directories, what, otherwise = 'this cannot be undone') {
-  const lists = await Promise.all([...new Set(directories)].map(d => fetchJson(`${d}?removed`, {wait: 10000}))).catch(() => null);
-  if (!lists) return 'The trash could not be checked, so this may be permanent.';
-  const periods = lists.map(l => l.keep_seconds), shortest = Math.min(...periods), differ = periods.some(p => p !== shortest);
-  if (shortest) return `You can restore ${what} from the trash for ${differ ? 'at least ' : ''}${duration(shortest)}.`;
-  return `The trash is turned off ${differ ? 'for some of them' : 'here'}, so ${otherwise}.`;
-}
 
 /** @param {string} address */
 async function load(address) {
@@ -31,38 +24,62 @@ async function load(address) {
   return list;
 }
 
+/** @param {TrashEntry} e */
+const versionTime = e => timestamp(e.version_time, {seconds: true});
+
 /** @param {TrashEntry} e @param {string} address */
 async function restore(e, address) {
   /** @type {ErrorTexts} */
-  const texts = {exists: it => [`${it} cannot be restored, because that name is in use again.`, 'Rename the existing one first.']};
+  const texts = {exists: it => [`${it} cannot be restored, because that name is in use again.`,
+    e.superseded ? 'To replace the current file, restore this version from its Versions tab.' : 'Rename the existing one first.']};
   try {
-    await fetchJson(`${e.href}?restore=${e.id}`, {method: 'POST', wait: 600000});
-    showSuccess(`Restored ${quoted(e.name)}.`);
+    const report = await fetchJson(`${e.href}?restore=${e.id}`, {method: 'POST', wait: 600000});
+    showResult(`Restored ${quoted(e.name)}${e.superseded ? ` to the version of ${versionTime(e)}` : ''}.`, restoreWarnings(report));
   } catch (error) {
     showFailure(error, {name: e.name, texts});
   }
   refetch(address);
+  refreshDeleted(at.here);
   reload();
   refreshSpace();
 }
 
 /** @param {TrashEntry} e @param {string} address */
 const row = (e, address) => h('tr', {'data-key': `${e.href} ${e.id}`},
-  h('th', {scope: 'row'}, h('div', {class: 'named'}, fileIcon(e.type), h('span', null, e.name))),
+  h('th', {scope: 'row'}, h('div', {class: 'named'}, fileIcon(e.type), h('span', null, e.name,
+    e.superseded && h('small', null, `Previous version of ${versionTime(e)}`)))),
   cell('Size', size(e.size), e.type === 'directory' && h('small', null, plural(e.files, 'file'))),
   cell('Deleted', timeTag(e.removed, {seconds: true}), h('small', null, 'expires ', timeTag(e.until))),
   cell('Deleted by', e.by || DASH),
   buttonsCell(may('write') && h('button', {'aria-label': `Restore ${e.name}`, onclick: () => restore(e, address)}, 'Restore')));
+
+// Someone who has deleted an object may well look for it in the trash above its bucket.
+/** @param {string} here */
+function bucketsBelow(here) {
+  const buckets = protectedBuckets().value?.buckets.filter(b => b.protection.has_versions && b.href.startsWith(here)) || [];
+  return buckets.length > 0 && notice('info', ['Versioned buckets list their deleted objects separately: ',
+    buckets.slice(0, BUCKETS).map((b, i) => [i > 0 && ', ', h('a', {href: view(b.href, 'trash')}, pathOf(b.href))]),
+    buckets.length > BUCKETS && ` and ${number(buckets.length - BUCKETS)} more`]);
+}
+
+/** @param {Trash} list */
+function purpose({keep_seconds: keep, protection}) {
+  if (!keep) return 'The trash is turned off for this directory.';
+  const what = protection?.versioning ? 'Deleted versions, directories, and files that were not versions'
+    : 'Files deleted in this directory';
+  return `${what} can be restored for ${duration(keep)}.`;
+}
 
 /** @param {string} here */
 export function trash(here) {
   if (at.here !== here) at = {here, filter: '', shown: ROWS};
   const address = `${here}?removed`, {value, error} = poll(address, 30000, load);
   if (error || !value) return error ? errorPanel(error, {name: nameOf(here)}) : waiting();
-  const {entries, partial, keep_seconds: keep} = value, found = entries.filter(e => e.name.toLowerCase().includes(at.filter.toLowerCase()));
+  const {entries, partial, protection} = value, found = entries.filter(e => e.name.toLowerCase().includes(at.filter.toLowerCase()));
   return [
-    h('div', {class: 'title'}, h('div', null, h('h2', null, 'Trash'), h('p', {class: 'soft'}, keep
-      ? `Files deleted in this directory can be restored for ${duration(keep)}.` : 'The trash is turned off for this directory.')),
+    protection ? protectionNotice(protection) : bucketsBelow(here),
+    protection?.versioning && deletedObjects(here, protection),
+    h('div', {class: 'title', 'data-key': 'trash'}, h('div', null, h('h2', null, 'Trash'), h('p', {class: 'soft'}, purpose(value))),
     entries.length > 0 && h('input', {type: 'search', placeholder: 'Search the trash', 'aria-label': 'Search the trash',
       '.value': at.filter,
       oninput() { at.filter = this.value; draw(); }})),

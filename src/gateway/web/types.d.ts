@@ -29,7 +29,7 @@ type ApiError = import('./api.js').ApiError;
 type RequestOptions = Omit<RequestInit, 'headers'> & {headers?: Record<string, string>, wait?: number};
 /** A document that poll() keeps up to date. */
 interface Polled<T> {value?: T, at?: number, error?: ApiError | null}
-interface Page<T> {entries: T[], next?: string, partial: boolean, read_only?: boolean}
+interface Page<T> {entries: T[], next?: string, partial: boolean, read_only?: boolean, protection?: Protection}
 interface Progress {done: number, of: number}
 interface Job {state: string, href: string, status: number, progress?: Progress, result?: any}
 
@@ -67,6 +67,7 @@ interface Leader {
   holder_groups?: {unavailable: number, degraded: number}, classes?: StorageClass[], unreadable_spans?: number,
   losses_acknowledged?: boolean,
   protection?: {problems: {code: string}[]},
+  locks?: {files: number, bytes: number, last_expiry?: number},
   backup?: {copies: number, time: number, current: boolean, interval_s: number},
 }
 interface StorageClass {
@@ -128,18 +129,28 @@ interface Tradeoff {choice: string, changed_by: string, now: string, said: strin
 // ---- files ----
 
 interface Previewable {name: string, href: string, size: number, etag?: string}
-interface Entry extends Previewable {type: string, mtime: string}
+interface DefaultRetention {mode: string, seconds: number, idle_seconds?: number}
+/** The settings of the versioned bucket or write-once directory that a directory is in. With `own`, it is that directory itself. */
+interface Protection {
+  own: boolean, versioning: string | null, keeps_all_files: boolean, object_lock: boolean, write_once: boolean,
+  default_retention: DefaultRetention | null, has_versions?: boolean,
+}
+interface FileLock {mode: string | null, until: string | null, legal_hold: boolean}
+interface ProtectedBucket {name: string, href: string, protection: Protection}
+interface DeletedObject {name: string, href: string, deleted: string, version_id?: string, size?: number, mtime?: string}
+interface RestoreReport {permissions_reduced?: boolean, protections_lost?: number, quotas_lost?: number}
+interface Entry extends Previewable {type: string, mtime: string, lock?: FileLock, protection?: Protection}
 interface Listing {
   address?: string, entries?: Entry[], partial?: boolean, readOnly?: boolean, busy?: boolean, searched?: boolean, at?: number,
-  error?: ApiError | null,
+  error?: ApiError | null, protection?: Protection,
 }
 interface TrashEntry {name: string, href: string, id: number, type: string, size: number, files?: number, removed: string, until: string,
-  by?: string}
+  by?: string, superseded?: string, version_time?: string}
 type Trash = Page<TrashEntry> & {keep_seconds: number};
 /** The current version has no `when`. */
 interface Version {
   href: string, size: number, when?: string, id?: number, snapshot?: string, snapshots?: string[], version_id?: string,
-  delete_marker?: boolean,
+  delete_marker?: boolean, in_bucket?: boolean, superseded?: string, lock?: FileLock,
 }
 interface Snapshot {
   name: string, href: string, created: string, expires?: string, own: boolean, scheduled: boolean, mirror?: string, lock?: string,

@@ -113,6 +113,7 @@ const PATHS = {
   mounts: 'M3.5 4.5h13v8.5h-13zM7 16.5h6M10 13v3.5', speed: 'M3 15.5l4.5-5 3 3 6.5-8', file: 'M5.5 3h6l3 3v11h-9zM11.5 3v3h3',
   link: 'M8.5 11.5l3-3M9 6.5l1.5-1.5a3 3 0 014.5 4.5L13.5 11M11 13.5L9.5 15A3 3 0 015 10.5L6.5 9', up: 'M10 16V5M5.5 9L10 4.5 14.5 9',
   events: 'M4 5.5v.1M4 10v.1M4 14.5v.1M7.5 5.5h9M7.5 10h9M7.5 14.5h9',
+  lock: 'M5 9h10v7.5H5zM7 9V6.5a3 3 0 016 0V9',
   more: 'M5 10v.1M10 10v.1M15 10v.1', copy: 'M7.5 7.5h9v9h-9zM4 12.5V4h8.5',
 };
 /** @param {string} name @param {string} [more] */

@@ -5,7 +5,8 @@ import {ApiError, draw, fetchJson, toApiError} from './api.js';
 import {question, showError, showSuccess} from './dialogs.js';
 import {explain} from './errors.js';
 import {number, plural, quoted} from './format.js';
-import {encode} from './paths.js';
+import {encode, parent} from './paths.js';
+import {replacementPromise} from './protection.js';
 
 const AT_ONCE = 2;
 export const LARGE = 16 << 20; // Uploads of this size or more are resumable.
@@ -133,9 +134,9 @@ async function uploadResumable(item, file, only) {
 // The user is asked only once for all the files that were selected together.
 /** @param {Upload} item */
 function mayReplace(item) {
-  return item.batch.answer ||= question({title: `${quoted(item.name)} already exists`,
-    text: 'Your choice applies to every file in this upload that already exists.',
-    buttons: [['replace', 'Replace', 'main'], ['skip', 'Skip']]});
+  return item.batch.answer ||= replacementPromise(parent(item.target)).then(promise => question({
+    title: `${quoted(item.name)} already exists`, text: `Your choice applies to every file in this upload that already exists. ${promise}`,
+    buttons: [['replace', 'Replace', 'main'], ['skip', 'Skip']]}));
 }
 
 /** @param {Upload} item */
