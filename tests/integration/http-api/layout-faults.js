@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// test-gateway-web.py evaluates this in the browser. It lists the page's layout faults: text that leaves the window, is clipped or
+// The dashboard's tests evaluate this in the browser. It lists the page's layout faults: text that leaves the window, is clipped or
 // overlaps other text, and controls that are out of reach. Fixed and sticky elements may cover the page.
 (() => {
   const bad = [], all = [];

@@ -18,6 +18,7 @@ from urllib.parse import quote
 
 import suite
 from cluster import Cluster, Daemon, free_ports, program, skip, wait_until
+from dashboard import LAYOUT_FAULTS, Page
 from fragments import fragment_files
 from keys import add
 from s3 import Client, S3Gateway, make_key
@@ -43,9 +44,6 @@ PAUSE_AND_RESUME = '''return import('/upload-queue.js').then(queue => {
   return item.request !== before;
 })'''
 
-with open(os.path.join(os.path.dirname(__file__), 'layout-faults.js')) as script_file:
-    LAYOUT_FAULTS = 'return (\n%s)' % script_file.read().rstrip(';\n')
-
 
 def ask(url, method='GET', data=None, **headers):
     with urllib.request.urlopen(urllib.request.Request(url, data, headers, method=method), timeout=60) as answer:
@@ -64,66 +62,6 @@ def start_gateway(c, *more):
     c.daemons[name].start()
     wait_until('files are served', lambda: ask(url + '/health') and (more or ask(url + '/files/')))
     return url
-
-
-class Page:
-    """The dashboard, as somebody sees it."""
-
-    def __init__(self, browser, url):
-        self.b, self.url = browser, url
-
-    def text(self):
-        return self.b.run('return document.body.innerText')
-
-    def see(self, *what):
-        def there():
-            return all(w in self.text() for w in what) and not self.b.run("return !!document.querySelector('.waiting')")
-        try:
-            wait_until('page with ' + ', '.join(what), there, 60)
-        except TimeoutError:
-            print(self.text())
-            raise
-
-    def press(self, name):
-        """Clicks the button, link or checkbox with this text or label. An open dialog covers the rest of the page."""
-        script = '''
-const it = [...(document.querySelector('dialog[open]') || document).querySelectorAll('button, a, input')].find(
-  e => !e.disabled && [e.textContent.trim(), e.getAttribute('aria-label')].includes(arguments[0]));
-it?.click();
-return !!it;'''
-        wait_until('button ' + name, lambda: self.b.run(script, name))
-
-    def submit(self, **values):
-        """Fills in the open dialog and presses its main button."""
-        wait_until('dialog', lambda: self.has('dialog[open] .main:enabled'))
-        self.b.run('''
-const form = document.querySelector('dialog[open] form');
-for (const [name, value] of Object.entries(arguments[0])) form.elements[name].value = value;
-form.querySelector('.main').click();''', values)
-
-    def has(self, selector):
-        return self.b.run('return !!document.querySelector(arguments[0])', selector)
-
-    def texts(self, selector):
-        return self.b.run('return [...document.querySelectorAll(arguments[0])].map(e => e.innerText)', selector)
-
-    def wrapped(self, selector):
-        """The texts in the elements that match @selector which take more than one line."""
-        return self.b.run('''
-const found = [], range = document.createRange();
-for (const e of document.querySelectorAll(arguments[0])) {
-  for (const walker = document.createTreeWalker(e, NodeFilter.SHOW_TEXT); walker.nextNode();) {
-    range.selectNode(walker.currentNode);
-    if (range.getClientRects().length > 1) found.push(walker.currentNode.data);
-  }
-}
-return found;''', selector)
-
-    def go(self, address, *what):
-        self.b.run('''
-if (location.hash !== '#' + arguments[0])
-  return new Promise(done => { addEventListener('hashchange', () => done(), {once: true}); location.hash = arguments[0]; });''', address)
-        self.see(*what)
 
 
 @suite.case
