@@ -6,6 +6,7 @@
 
 #define S3_RECORD "user.tercet.s3" /* DISK_FORMAT.md describes its lines. */
 #define S3_RECORD_ACL "acl: "
+#define S3_ACL_MAX 32U /* bytes of its value */
 
 bool file_is_locked(const struct fsm *f, const struct inode *in)
 {
@@ -56,6 +57,28 @@ static bool same_but_for_acl(struct slice a, struct slice b)
     return true;
 }
 
+/* Readers ignore the whole record if one line is malformed, or if there are too many. */
+static bool has_plain_acl(struct slice record)
+{
+    const size_t prefix = strlen(S3_RECORD_ACL);
+    unsigned lines = 0;
+
+    for (const char *at = record.data, *end = at + record.len, *stop; at < end; at = stop + 1) {
+        stop = memchr(at, '\n', (size_t)(end - at));
+        if ((size_t)(end - at) >= prefix && memcmp(at, S3_RECORD_ACL, prefix) == 0) {
+            if (!stop || ++lines > 1 || (size_t)(stop - at) - prefix - 1 >= S3_ACL_MAX)
+                return false;
+            for (const char *c = at + prefix; c < stop; c++) {
+                if ((*c < 'a' || *c > 'z') && *c != '-')
+                    return false;
+            }
+        }
+        if (!stop)
+            break;
+    }
+    return true;
+}
+
 int locked_check_xattr(struct fsm *f, const struct inode *in, struct wire_str name, struct wire_bin value)
 {
     struct kv_value old = {0};
@@ -64,7 +87,8 @@ int locked_check_xattr(struct fsm *f, const struct inode *in, struct wire_str na
     if (!file_is_locked(f, in) || name.n != strlen(S3_RECORD) || memcmp(name.p, S3_RECORD, name.n) != 0)
         return 0;
     (void)row_get(f, key_xattr(in->ino, name), &old);
-    same = same_but_for_acl(value_slice(&old), slice_of(value.p, value.n));
+    same = same_but_for_acl(value_slice(&old), slice_of(value.p, value.n)) &&
+           (fsm_level(f) < LEVEL_POSIX || !value.n || has_plain_acl(slice_of(value.p, value.n)));
     kv_value_free(&old);
     return same ? 0 : -TC_E_PERM;
 }
