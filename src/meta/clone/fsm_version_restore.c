@@ -97,8 +97,10 @@ static int replace(struct fsm *f, const struct trash_req *req, struct replacemen
         return -TC_E_DAMAGED;
     }
     name_put(f, r->dir, slot.cookie, req->name, in);
-    if (!req->version)
+    if (!req->version) {
+        inode_returns(f, in, trash_absent_since(&r->entry));
         trash_drop_entry(f, &r->entry);
+    }
     res->ino = in->ino;
     res->names = 1;
     return 0;

@@ -25,6 +25,15 @@ void inode_release(struct fsm *f, struct inode *in)
     }
 }
 
+void inode_returns(struct fsm *f, struct inode *in, uint64_t since)
+{
+    if (fsm_level(f) < LEVEL_POSIX)
+        return;
+    in->absent_from = in->absent_from ? MIN(in->absent_from, since) : since;
+    in->absent_to = f->now;
+    inode_touch(f, in);
+}
+
 /* The `parent` of a file is the sum of the directories of its names (PROTOCOL 11.7), which may be the number of any inode. */
 static uint64_t parent_of(const struct inode *in)
 {

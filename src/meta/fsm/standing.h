@@ -60,6 +60,8 @@ static inline uint64_t trash_blocks(const struct inode *in)
 
 /* Call this once after @in has lost a name, a trash entry or its version row. If that was its last holder, it is queued as an orphan. */
 void inode_release(struct fsm *f, struct inode *in);
+/* Call this when a restore gives @in a name again. It has been deleted, or noncurrent, since @since (PROTOCOL 14.4). */
+void inode_returns(struct fsm *f, struct inode *in, uint64_t since);
 
 /* ---- ancestors ---- */
 

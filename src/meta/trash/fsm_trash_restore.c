@@ -47,6 +47,8 @@ struct inode *inode_new_like(struct fsm *f, const struct inode *old, uint64_t sh
     in->atime = old->atime;
     in->mtime = old->mtime;
     in->btime = time_is_void(f, old->btime) ? f->now : old->btime; /* or snapshots would leave it out */
+    in->absent_from = old->absent_from;
+    in->absent_to = old->absent_to;
     in->ctime = f->now;
     in->clean = true;
     in->tells = S_ISDIR(in->mode);
@@ -210,6 +212,7 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
         if (S_ISDIR(in->mode))
             parts_join(f, in, root);
         name_put(f, dir, slot.cookie, t->name, in);
+        inode_returns(f, in, t->removed);
         quota_restored(f, in, dir, r->to);
         effect_add(f, FSM_LINKS_CHANGED, in->ino, 0);
     }

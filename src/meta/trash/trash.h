@@ -35,6 +35,11 @@ struct inode *inode_new_like(struct fsm *f, const struct inode *old, uint64_t sh
 void name_put(struct fsm *f, struct inode *dir, uint64_t cookie, struct wire_str name, struct inode *in);
 /* Puts the directory @in, which has no name but keeps its entries, into the trash of @dir as @name. Returns the ID of the trash entry. */
 uint64_t trash_tree(struct fsm *f, struct inode *dir, struct wire_str name, struct inode *in, uint64_t until, const struct deleter *by);
+/* When the inode of @t stopped being the file at its path. */
+static inline uint64_t trash_absent_since(const struct fsm_trash *t)
+{
+    return t->superseded ? t->superseded : t->removed;
+}
 /* Drops a trash entry permanently, before it expires. */
 void trash_drop_entry(struct fsm *f, const struct fsm_trash *t);
 /* Applies a user's request to restore or drop trash entries, to delete a whole tree, or to set a retention. */
