@@ -100,6 +100,7 @@ meta_fsm_sources = files(
   'trash/fsm_trash_restore.c',
   'trash/fsm_trash_rows.c',
   'trash/fsm_trash_search.c',
+  'versions/fsm_version_barrier.c',
   'versions/fsm_version_check.c',
   'versions/fsm_version_copy.c',
   'versions/fsm_version_keep.c',

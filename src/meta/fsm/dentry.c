@@ -77,7 +77,7 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
     ASSERT(nlink > 0);
     revoked_note_name(f, e->dir, e->name, in);
     if (!how->recorded)
-        version_unlinked(f, in, e);
+        version_unlinked(f, in, e, how->by);
     if (!in->version)
         lock_forget(f, in);
     protected_tree_deleted(f, in);

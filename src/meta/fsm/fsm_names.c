@@ -392,6 +392,9 @@ static int rename_check(struct fsm *f, const struct rename_req *req, struct name
         r = quota_link_count(f, op->inodes[NS_INODE], op->inodes[NS_DIR]->ino, op->inodes[NS_DIR2], op->inodes[NS_INODE]->nlink);
     if (r == 0 && op->plan.n && !batched && exchange)
         r = quota_link_count(f, op->inodes[NS_REPLACED], op->inodes[NS_DIR2]->ino, op->inodes[NS_DIR], op->inodes[NS_REPLACED]->nlink);
+    if (r == 0 && op->plan.n && !batched && req->publishes && S_ISREG(op->inodes[NS_INODE]->mode) &&
+        versions_admit_uploads(f, op->inodes[NS_DIR2], req->new_name))
+        r = -TC_E_NOLCK;
     return r;
 }
 

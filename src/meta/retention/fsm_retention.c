@@ -84,18 +84,6 @@ static int want(const struct fsm *f, const struct retention_req *req, const stru
     }
 }
 
-/* A file that a mount wrote into a bucket becomes a version. If its key is too long for that, it cannot be deleted while it is locked. */
-static void adopt(struct fsm *f, struct inode *root, struct inode *in)
-{
-    const struct inode *dir = fsm_inode_get(f, in->home);
-    char room[NAME_LEN_MAX];
-    const struct wire_str name = dir ? dslot_name(f, dir, in, room) : (struct wire_str){0};
-    struct version_key k;
-
-    if (name.n && version_key_at(f, root, dir, name, &k))
-        version_adopt(f, &k, in);
-}
-
 static int change_file(struct fsm *f, const struct retention_req *req, struct inode *in)
 {
     struct wanted w = {retention_of(in), in->lock & RETAIN_LEGAL_HOLD};
@@ -114,8 +102,8 @@ static int change_file(struct fsm *f, const struct retention_req *req, struct in
     r = r < 0 ? r : want(f, req, root, &w);
     if (r < 0)
         return r;
-    if (root->versioning && !in->version)
-        adopt(f, root, in);
+    if (root->versioning) /* If its key is too long for a version, it cannot be deleted while it is locked. */
+        (void)version_adopt_file(f, root, in);
     lock_store(f, in, w.retention, w.hold);
     return 0;
 }

@@ -5,15 +5,17 @@
  * would leave hard links both inside and outside the tree, the request first splits the tree into single entries (fsm_trash_dismantle.c).
  *
  * A tree that was deleted name by name is restored in steps, because it may be large. Its directories get new inodes, as kernels treat a
- * deleted directory as dead for good, with their former quotas, retentions and snapshot schedules. They are assembled where nobody can see
+ * deleted directory as dead for good, with their former settings. They are assembled where nobody can see
  * them, and the last step gives the topmost its name. Until then the tree stays in the trash, and any later request continues the work.
  *
- * A directory comes back with the newest trash entry of each name, except for stale database journals. The other entries move to the trash
- * of the new directory. The helpers that copy an inode, add a name and tell whether a directory is in the trash also serve other code, such
- * as clones.
+ * A directory comes back with the newest trash entry of each name, except for stale database journals and what a bucket has since
+ * replaced. The other entries move to the trash of the new directory. The helpers that copy an inode, add a name and tell whether a
+ * directory is in the trash also serve other code, such as clones.
  */
 #include "meta/class/class.h"
 #include "meta/trash/trash_int.h"
+#include "meta/versions/protected_tree.h"
+#include "meta/versions/versions.h"
 #include "namespace/trash_rule.h"
 
 #define BEGUN_NS (3600 * NS_PER_S) /* A tree that is being restored does not expire for at least this long. */
@@ -154,6 +156,13 @@ static bool is_spent_journal(struct fsm *f, const struct inode *old, const struc
     return !database || !trash_journal_belongs(journal.kind, t->removed, database->mtime);
 }
 
+/* Is the entry @t, which would return to @dir, older than what its bucket last had under that key? */
+static bool is_outdated(struct fsm *f, struct restore *r, const struct inode *dir, const struct fsm_trash *t)
+{
+    return fsm_level(f) >= LEVEL_POSIX && !S_ISDIR(t->mode) &&
+           (t->superseded || version_follows_in_tree(f, r->to, r->req->name, r->in, dir, t, &r->extra));
+}
+
 /* The entry @t, which leads to @in, is not restored. It stays in the trash of its directory, which is @dir now. */
 static void part_stays(struct fsm *f, struct inode *dir, const struct fsm_trash *t, struct inode *in)
 {
@@ -186,7 +195,7 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
         io_fail(f, -TC_E_DAMAGED);
         return;
     }
-    back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, old, dir, t);
+    back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, old, dir, t) && !is_outdated(f, r, dir, t);
     r->obstacle = back ? obstacle_of(f, in, root) : NULL;
     if (back && !r->obstacle && !parts_fit(f, r, in))
         r->obstacle = in;
@@ -345,6 +354,15 @@ static bool may_restore(struct fsm *f, const struct restore *r)
            (trash_is_owner(r->to, user.uid) || trash_permits(f, r->to, &user, MAY_WRITE | MAY_SEARCH));
 }
 
+/* The same for the entry that a request names. The path of a deleted directory is unknown, so the destination stands in for it. */
+static bool is_named_outdated(struct fsm *f, const struct restore *r)
+{
+    const bool is_live = !trash_contains(f, r->from);
+
+    return r->req->if_latest && fsm_level(f) >= LEVEL_POSIX && !S_ISDIR(r->t.mode) &&
+           (r->t.superseded || version_follows(f, is_live ? r->from : r->to, is_live ? r->t.name : r->req->name, r->t.removed));
+}
+
 static int restore_check(struct fsm *f, const struct trash_req *req, struct restore *r)
 {
     int status = name_check(req->name);
@@ -373,6 +391,8 @@ static int restore_check(struct fsm *f, const struct trash_req *req, struct rest
         return status;
     if (r->slot.found)
         return -TC_E_EXIST;
+    if (is_named_outdated(f, r))
+        return -TC_E_CHANGED;
     if (ns_links_exhausted(&(S_ISDIR(r->in->mode) ? r->to : r->in)->ns, fsm_level(f)))
         return -TC_E_MLINK;
     r->obstacle = obstacle_of(f, r->in, NULL);

@@ -73,18 +73,20 @@ static bool withdraw_public(struct fsm *f, const struct inode *in, struct inode 
 }
 
 /* The file API acts as root, so no copy gets a setuid bit or capabilities. It is private if the @latest version is unknown. */
-static void limit_access(struct fsm *f, struct inode *copy, const struct inode *version, const struct inode *latest)
+static bool limit_access(struct fsm *f, struct inode *copy, const struct inode *version, const struct inode *latest)
 {
     const struct s3_limits limits = latest ? s3_limits_of(latest->mode, withdraw_public(f, latest, NULL), is_private(f, latest), true)
                                            : s3_limits_of(version->mode, false, true, false);
     const struct setattr_req chmod = {.ino = copy->ino, .mask = SET_MODE | SET_KILL_PRIV, .mode = copy->mode & 0777 & ~limits.withheld};
+    bool closed = limits.not_public && withdraw_public(f, version, copy);
 
-    if (limits.not_public)
-        (void)withdraw_public(f, version, copy);
-    if (limits.is_private && !is_private(f, version))
+    if (limits.is_private && !is_private(f, version)) {
         xattr_set(f, copy, wire_str_of(XATTR_S3_PRIVATE), (struct wire_bin){(const uint8_t *)"1", 1}, false, 0);
+        closed = true;
+    }
     if (op_setattr(f, &chmod, &(struct stream_op){0}) < 0)
         io_fail(f, -TC_E_DAMAGED);
+    return closed || (version->mode & limits.withheld);
 }
 
 /* The newest version that the delete markers hide, or NULL if there are too many of them. */
@@ -97,12 +99,14 @@ static const struct inode *last_deleted(struct fsm *f, const struct version_key 
     return row.ino ? fsm_inode_get(f, row.ino) : NULL;
 }
 
-struct inode *version_copy_make(struct fsm *f, const struct version_key *k, const struct inode *current, const struct inode *version)
+struct inode *version_copy_make(struct fsm *f, const struct version_key *k, const struct inode *current, const struct inode *version,
+                                bool *out_closed)
 {
     const struct inode *latest = current ? current : last_deleted(f, k);
     struct inode *copy = version_clone(f, version);
 
     copy->mtime = f->now; /* S3 clients order versions by it. */
-    limit_access(f, copy, version, latest);
+    copy->barrier = version->barrier;
+    *out_closed = limit_access(f, copy, version, latest) && fsm_level(f) >= LEVEL_POSIX;
     return copy;
 }

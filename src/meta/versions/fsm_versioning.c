@@ -55,7 +55,8 @@ static int path_step(struct fsm *f, struct target *t, bool last)
 
 static int target_find(struct fsm *f, const struct versioning_req *req, struct target *t)
 {
-    struct inode *top = fsm_inode_get(f, req->bucket), *root = req->op == VERSIONING_RESTORE ? protected_root(f, top) : top;
+    struct inode *top = fsm_inode_get(f, req->bucket);
+    struct inode *root = req->op == VERSIONING_RESTORE || fsm_level(f) >= LEVEL_POSIX ? protected_root(f, top) : top;
     int r = 0;
 
     *t = (struct target){.req = req, .dir = top};
@@ -134,7 +135,7 @@ static struct wire_str name_in_trash(const struct target *t, char room[NAME_LEN_
 static void version_discard(struct fsm *f, struct target *t, const struct found *v)
 {
     struct inode *in = v->row.seq ? version_row_remove(f, &t->key, v->row.seq) : v->in;
-    const struct deletion how = deletion_of(t);
+    struct deletion how = deletion_of(t);
 
     lock_forget(f, in);
     if (in && in == t->file) {
@@ -142,26 +143,31 @@ static void version_discard(struct fsm *f, struct target *t, const struct found 
     } else if (in) {
         char room[NAME_LEN_MAX];
 
+        how.superseded = v->row.superseded;
+        how.version_time = v->row.time;
+        (void)version_enters(f, &t->key, t->dir, t->rest.n == t->name.n, in, how.superseded);
         trash_take(f, t->dir, name_in_trash(t, room), in, &how);
         inode_release(f, in);
         effect_add(f, FSM_LINKS_CHANGED, in->ino, 0);
     }
 }
 
-/* Links the version @ino at the key's path, which is free. */
-static void version_return(struct fsm *f, const struct target *t, uint64_t ino)
+/* Links the version of @row at the key's path, which is free. Returns true if it has lost permissions. */
+static bool version_return(struct fsm *f, const struct target *t, const struct version_row *row)
 {
-    struct inode *in = fsm_inode_get(f, ino);
+    struct inode *in = fsm_inode_get(f, row->ino);
     struct dslot slot;
 
     if (!inode_is(in, STANDING_VERSION) || dslot_find(f, t->dir->ino, t->name, &slot) < 0 || slot.found) {
         io_fail(f, -TC_E_DAMAGED);
-        return;
+        return false;
     }
+    inode_returns(f, in, row->superseded);
     version_usage(f, &t->key, in, -1);
     name_put(f, t->dir, slot.cookie, t->name, in);
     t->dir->mtime = t->dir->ctime = f->now;
-    effect_add(f, FSM_LINKS_CHANGED, ino, 0);
+    effect_add(f, FSM_LINKS_CHANGED, in->ino, 0);
+    return version_enters(f, &t->key, t->dir, true, in, row->superseded);
 }
 
 /* ---- Uploads and delete markers ---- */
@@ -193,6 +199,7 @@ static void supersede(struct fsm *f, struct target *t, const struct found *repla
 {
     if (t->file && t->file != replaced->in) {
         version_adopt(f, &t->key, t->file);
+        version_leaves(f, &t->key, t->dir);
         file_unlink(f, t);
     }
     version_discard(f, t, replaced);
@@ -250,7 +257,8 @@ static int put(struct fsm *f, struct target *t, struct versioning_res *res)
     supersede(f, t, &replaced);
     if (op_rename(f, &rename, &no_reply) < 0)
         io_fail(f, -TC_E_DAMAGED);
-    res->id = version_row_append(f, &t->key, in, new_alias(t), in->mtime);
+    /* An upload that does not know of the bucket may have any modification time. */
+    res->id = version_row_append(f, &t->key, in, new_alias(t), !req->state && fsm_level(f) >= LEVEL_POSIX ? f->now : in->mtime);
     upload_lock(f, t->key.root, in, req);
     return 0;
 }
@@ -290,7 +298,9 @@ static int restore(struct fsm *f, struct target *t, struct versioning_res *res)
     r = upload_lock_check(f, t->key.root, req);
     if (r != 0)
         return r;
-    in = version_copy_make(f, &t->key, t->file, v.in);
+    in = version_copy_make(f, &t->key, t->file, v.in, &res->closed);
+    res->closed = version_enters(f, &t->key, t->dir, true, in, v.row.superseded) || res->closed;
+    inode_returns(f, in, v.row.superseded);
     supersede(f, t, &(struct found){0});
     if (dslot_find(f, t->dir->ino, t->name, &slot) < 0 || slot.found) {
         io_fail(f, -TC_E_DAMAGED);
@@ -300,6 +310,26 @@ static int restore(struct fsm *f, struct target *t, struct versioning_res *res)
     t->dir->mtime = t->dir->ctime = f->now;
     res->id = version_row_append(f, &t->key, in, 0, in->mtime);
     upload_lock(f, t->key.root, in, req);
+    return 0;
+}
+
+/* ---- Keeping a file ---- */
+
+static int keep(struct fsm *f, struct target *t, struct versioning_res *res)
+{
+    const int r = name_change_check(t);
+
+    if (r != 0 || !t->file)
+        return r != 0 ? r : -TC_E_NOENT;
+    if (!trash_is_owner(t->file, t->req->uid))
+        return -TC_E_ACCES;
+    if (!t->file->version) {
+        if (!file_has_one_name(t->file) || t->file->unclean_from)
+            return t->file->unclean_from ? -TC_E_BUSY : -TC_E_MLINK;
+        version_adopt(f, &t->key, t->file);
+        upload_lock(f, t->key.root, t->file, &(struct versioning_req){0});
+    }
+    res->id = t->file->version;
     return 0;
 }
 
@@ -318,6 +348,7 @@ static int drop_conditions_check(struct fsm *f, const struct target *t, const st
 
 static int drop(struct fsm *f, struct target *t, struct versioning_res *res)
 {
+    struct version_row below;
     uint64_t uncovered;
     struct found v;
     bool adopts;
@@ -327,7 +358,8 @@ static int drop(struct fsm *f, struct target *t, struct versioning_res *res)
         return name_change_check(t);
     if (!t->req->id || !version_find(f, t, t->req->id, &v))
         return -TC_E_NODATA;
-    uncovered = v.row.newer ? 0 : version_row_get(f, &t->key, v.row.older).ino;
+    below = version_row_get(f, &t->key, v.row.newer ? 0 : v.row.older);
+    uncovered = below.ino;
     adopts = uncovered && t->file && t->file != v.in; /* A file from a mount stays current, so it needs the newest row. */
     r = drop_conditions_check(f, t, &v);
     if (r == 0)
@@ -341,9 +373,9 @@ static int drop(struct fsm *f, struct target *t, struct versioning_res *res)
     if (adopts)
         version_adopt(f, &t->key, t->file);
     version_discard(f, t, &v);
-    if (uncovered && !adopts)
-        version_return(f, t, uncovered);
     *res = (struct versioning_res){.id = t->req->id, .marker = !v.in};
+    if (uncovered && !adopts)
+        res->closed = version_return(f, t, &below);
     return 0;
 }
 
@@ -392,6 +424,8 @@ static int change_key(struct fsm *f, const struct versioning_req *req, struct ve
         return drop(f, &t, res);
     case VERSIONING_RESTORE:
         return restore(f, &t, res);
+    case VERSIONING_KEEP:
+        return fsm_level(f) >= LEVEL_POSIX ? keep(f, &t, res) : -TC_E_INVAL;
     default:
         return -TC_E_INVAL;
     }

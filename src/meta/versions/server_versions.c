@@ -33,7 +33,7 @@ static int refusal(struct meta_server *s, const struct versioning_req *req)
 
         return r < 0 ? r : level_ask(s, LEVEL_BOUNDED);
     }
-    if (fsm_level(s->fsm) < LEVEL_BOUNDED)
+    if (fsm_level(s->fsm) < (req->op == VERSIONING_KEEP ? LEVEL_POSIX : LEVEL_BOUNDED))
         return -TC_E_VERSION;
     if (req->op == VERSIONING_RESTORE && !replica_has_room(s->replica, &other))
         return -TC_E_NOSPC;
@@ -72,7 +72,7 @@ void versioning_waits(struct meta_op *op)
         return;
     }
     for (unsigned i = 0; i < ARRAY_SIZE(op->named); i++) {
-        if (op->named[i] && i == 0 && req->op == VERSIONING_PUT) /* Its mode and owner change. */
+        if (op->named[i] && i == 0 && (req->op == VERSIONING_PUT || req->op == VERSIONING_KEEP)) /* Its attributes change. */
             recall_all(op, op->named[i]);
         else if (op->named[i])
             (void)op_wait_x(op, op->named[i], RECALL_ALL);
@@ -82,12 +82,23 @@ void versioning_waits(struct meta_op *op)
         (void)op_wait_x(op, dir, RECALL_DOWNGRADE);
 }
 
+/* Returns who deletes or replaces the file with the name number @i of @op, or NULL. */
+static const struct deleter *deleter_of(const struct meta_op *op, unsigned i)
+{
+    const struct unlink_req *unlink = op->msg;
+    const struct rename_req *rename = op->msg;
+
+    if (op->type == MSG_UNLINK)
+        return unlink->has_deleter ? &unlink->deleter : NULL;
+    return op->type == MSG_RENAME && i == 1 && rename->has_deleter ? &rename->deleter : NULL;
+}
+
 void versions_recall(struct meta_op *op)
 {
     struct fsm_lease f;
 
     for (unsigned i = 0; i < ARRAY_SIZE(op->named); i++) {
-        if (op->named[i] && fsm_lease(op->s->fsm, op->named[i], &f) && fsm_predates_versioning(op->s->fsm, op->named[i]))
+        if (op->named[i] && fsm_lease(op->s->fsm, op->named[i], &f) && fsm_would_be_version(op->s->fsm, op->named[i], deleter_of(op, i)))
             (void)op_wait_x(op, op->named[i], RECALL_ALL);
     }
 }

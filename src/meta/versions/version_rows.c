@@ -127,6 +127,8 @@ struct version_row version_row_decode(struct fsm *f, struct slice key, struct sl
 
     for (size_t i = 0; i < ARRAY_SIZE(words); i++)
         *words[i] = get_u64(&g);
+    if (g.p < g.end)
+        row.gap_from = get_u64(&g);
     if (g.bad || format != FSM_FORMAT_VERSION || len > VERSION_KEY_MAX) {
         io_fail(f, -TC_E_DAMAGED);
         return (struct version_row){0};
@@ -198,15 +200,17 @@ static void alias_set(struct fsm *f, const struct version_key *k, uint64_t id, u
 static void row_save(struct fsm *f, const struct version_key *k, const struct version_row *row)
 {
     const uint64_t *const words[] = ROW_WORDS(row);
-    uint8_t value[1 + ARRAY_SIZE(words) * sizeof(uint64_t)];
+    uint8_t value[1 + (ARRAY_SIZE(words) + 1) * sizeof(uint64_t)];
     struct rowbuf b = {value, value + sizeof(value), false};
     struct long_key room;
 
     put_u8(&b, FSM_FORMAT_VERSION);
     for (size_t i = 0; i < ARRAY_SIZE(words); i++)
         put_u64(&b, *words[i]);
+    if (row->gap_from)
+        put_u64(&b, row->gap_from);
     if (row->seq)
-        long_set(f, long_key_of(VERSIONS_ROWS, k, row->seq, &room), slice_of(value, sizeof(value)));
+        long_set(f, long_key_of(VERSIONS_ROWS, k, row->seq, &room), slice_of(value, (size_t)(b.p - value)));
 }
 
 void version_usage(struct fsm *f, const struct version_key *k, const struct inode *in, int sign)
@@ -269,6 +273,8 @@ void version_row_pass(struct fsm *f, const struct version_key *k, struct inode *
         return;
     }
     row.ino = clone->ino;
+    clone->barrier = in->barrier;
+    in->barrier = 0;
     row_save(f, k, &row);
     inode_bind(f, k, in, 0);
     inode_bind(f, k, clone, row.id);
@@ -287,6 +293,8 @@ struct inode *version_row_remove(struct fsm *f, const struct version_key *k, uin
     }
     older.newer = row.newer;
     newer.older = row.older;
+    if (!row.older && fsm_level(f) >= LEVEL_POSIX)
+        newer.gap_from = row.gap_from ? row.gap_from : row.ino ? MIN(row.time, row.superseded) : row.superseded;
     if (!row.newer) {
         older.superseded = 0;
         alias_set(f, k, 0, row.older);

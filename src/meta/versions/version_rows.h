@@ -33,6 +33,7 @@ struct version_row {
     uint64_t ino;          /* 0: a delete marker */
     uint64_t time, superseded;
     uint64_t older, newer; /* sequence numbers, or 0 */
+    uint64_t gap_from;     /* of the oldest row, as in version_item */
 };
 
 /* The key of a row in the database, which is too long for a struct key. */
@@ -77,9 +78,20 @@ static inline struct fsm_below version_weight(const struct inode *in)
 /* Gives the file at the key a row, under the ID that it has. If it has other names, the row gets a clone, and this name must go next. */
 void version_adopt(struct fsm *f, const struct version_key *k, struct inode *in);
 
+/* ---- fsm_version_barrier.c ---- */
+/* Call this when the newest version of @k is about to lose its name in @dir. */
+void version_leaves(struct fsm *f, const struct version_key *k, const struct inode *dir);
+/*
+ * Call this when @in, which stopped being current at @superseded, enters @dir or its trash. @is_own says that @dir has the path that its
+ * directory had. Returns true if it has lost permissions.
+ */
+bool version_enters(struct fsm *f, const struct version_key *k, const struct inode *dir, bool is_own, struct inode *in,
+                    uint64_t superseded);
+
 /* ---- fsm_version_copy.c: for VERSIONING_RESTORE. @current is the file at the key, or NULL. ---- */
 /* May the user of @req put a copy of @version into @dir, and is that possible? */
 int version_copy_check(struct fsm *f, const struct versioning_req *req, struct inode *dir, struct inode *current,
                        const struct inode *version);
-/* Returns the copy, which has neither a name nor a row yet. */
-struct inode *version_copy_make(struct fsm *f, const struct version_key *k, const struct inode *current, const struct inode *version);
+/* Returns the copy, which has neither a name nor a row yet. @out_closed says whether it is less public than @version. */
+struct inode *version_copy_make(struct fsm *f, const struct version_key *k, const struct inode *current, const struct inode *version,
+                                bool *out_closed);

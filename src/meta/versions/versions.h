@@ -11,6 +11,7 @@
 #include "meta/feature.h"
 
 struct dentry;
+struct work_budget;
 
 /* ---- fsm_version_keep.c: ordinary operations on versions. @at is the file's name, or NULL if the caller does not know it. ---- */
 /* Must the content of @in outlive a change? @in may be NULL. */
@@ -19,12 +20,23 @@ bool is_version(struct fsm *f, const struct inode *in, const struct dentry *at);
 int version_detach_check(struct fsm *f, const struct inode *in, const struct dentry *at);
 /* Call this after that check, and before the change. Returns true if @in was a version, whose row now has a clone. */
 bool version_detach(struct fsm *f, struct inode *in, const struct dentry *at);
-/* Call this before @in loses its name. If it is a version, its row keeps it, and the key gets a delete marker. */
-void version_unlinked(struct fsm *f, struct inode *in, const struct dentry *at);
+/* Call this before @in loses its name. If it is a version, its row keeps it, and the key gets a delete marker. @by may be NULL. */
+void version_unlinked(struct fsm *f, struct inode *in, const struct dentry *at, const struct deleter *by);
+/* Gives the file @in, which has one name below the versioned directory @root, a row if it has none. False: S3 cannot write its key. */
+bool version_adopt_file(struct fsm *f, struct inode *root, struct inode *in);
+/* Would a gateway's upload to @name in @dir have to become a version? */
+bool versions_admit_uploads(struct fsm *f, const struct inode *dir, struct wire_str name);
 /* Call this after @in has got a name in @dir. */
 void versions_note_name(struct fsm *f, const struct inode *in, const struct inode *dir);
-/* Would @ino be a version if it had no write lease? */
-bool fsm_predates_versioning(struct fsm *f, uint64_t ino);
+/* Would @ino be a version, or become one when @by deletes it, if it had no write lease? @by may be NULL. */
+bool fsm_would_be_version(struct fsm *f, uint64_t ino, const struct deleter *by);
+
+/* ---- fsm_version_keep.c: for the trash ---- */
+/* Has the key @name in @dir had a version or a delete marker after @time? */
+bool version_follows(struct fsm *f, const struct inode *dir, struct wire_str name, uint64_t time);
+/* The same for the entry @t of the directory @below, in the tree @top that is to become @name in @dir. It charges @budget. */
+bool version_follows_in_tree(struct fsm *f, const struct inode *dir, struct wire_str name, struct inode *top, const struct inode *below,
+                             const struct fsm_trash *t, struct work_budget *budget);
 
 /* ---- fsm_versioning.c ---- */
 int op_versioning(struct fsm *f, const struct versioning_req *req);
