@@ -4,11 +4,14 @@
  * When its item is due, it is locked, or queued again if it has changed meanwhile. The item of a directory queues its entries, a few at a
  * time, which covers files that were there before and trees that return from the trash. Nothing else is ever scanned.
  *
+ * From LEVEL_POSIX, the same queue gives a bucket's default retention to the files that did not arrive as uploads.
+ *
  * The queue is sorted by due time on the lock horizon, which a wrong clock does not move, and items leave it only at the front.
  */
 #include "meta/fsm/standing.h"
 #include "meta/retention/retention_int.h"
 #include "meta/versions/protected_tree.h"
+#include "meta/versions/versions.h"
 
 #define SCAN_MAX 64U               /* entries of a directory for each item */
 #define RETRY_NS (10 * NS_PER_S)   /* after a lease or a recovery was in the way */
@@ -45,17 +48,33 @@ static void file_queue(struct fsm *f, struct inode *in, uint64_t wait_ns, uint64
     item_put(f, fsm_lock_horizon(f) + wait_ns, in->ino, value);
 }
 
-/* Returns @root if it locks new files, and otherwise NULL. */
-static const struct inode *if_locking(const struct inode *root)
+static bool queue_is_used(const struct fsm *f)
 {
-    return root && (root->lock & RETAIN_WRITE_ONCE) && (root->lock & RETAIN_MODES) ? root : NULL;
+    return f->retention->write_once_used || fsm_level(f) >= LEVEL_POSIX;
+}
+
+/* Returns @root if it locks new files, and otherwise NULL. */
+static const struct inode *if_locking(const struct fsm *f, const struct inode *root)
+{
+    return root && (root->lock & RETAIN_MODES) && ((root->lock & RETAIN_WRITE_ONCE) || fsm_level(f) >= LEVEL_POSIX) ? root : NULL;
+}
+
+static uint64_t idle_ns_of(const struct inode *root)
+{
+    return (root->lock & RETAIN_WRITE_ONCE ? root->lock_idle : WRITE_ONCE_IDLE_S) * NS_PER_S;
+}
+
+/* Below LEVEL_POSIX, a file whose retention has ended is not locked again until it changes. */
+static bool has_retention(const struct fsm *f, const struct inode *in)
+{
+    return fsm_level(f) >= LEVEL_POSIX && !in->version ? retention_is_running(f, retention_of(in)) : in->retain_until;
 }
 
 static void enqueue(struct fsm *f, struct inode *in, uint64_t wait_ns)
 {
     if (S_ISDIR(in->mode) && in->size)
         item_put(f, fsm_lock_horizon(f), in->ino, QUEUED_DIRECTORY);
-    else if (S_ISREG(in->mode) && !in->lock_queued && !in->retain_until)
+    else if (S_ISREG(in->mode) && !in->lock_queued && !in->version && !has_retention(f, in))
         file_queue(f, in, wait_ns, QUEUED_FILE);
 }
 
@@ -72,9 +91,11 @@ void write_once_note(struct fsm *f, struct inode *in)
     if (in->version)
         return;
     lock_forget(f, in);
-    root = f->retention->write_once_used && !in->lock_queued ? if_locking(tree_around(f, in)) : NULL;
+    if (f->res && f->res->type == MSG_VERSIONING) /* That entry sets the lock itself. */
+        return;
+    root = queue_is_used(f) && !in->lock_queued ? if_locking(f, tree_around(f, in)) : NULL;
     if (root) /* The margin spares a second visit to a file that is written right away. */
-        enqueue(f, in, root->lock_idle * (NS_PER_S + NS_PER_S / 16));
+        enqueue(f, in, idle_ns_of(root) + idle_ns_of(root) / 16);
 }
 
 /* A gateway, whose users have names, only moves what it has created for them or what their role covers. */
@@ -83,9 +104,9 @@ int write_once_move_check(struct fsm *f, const struct inode *in, const struct in
 {
     const struct inode *root;
 
-    if (!f->retention->write_once_used || !in || !by || by->user.n || by->uid == 0 || by->uid == in->uid)
+    if (!queue_is_used(f) || !in || !by || by->user.n || by->uid == 0 || by->uid == in->uid)
         return 0;
-    root = if_locking(protected_root(f, to));
+    root = if_locking(f, protected_root(f, to));
     return root && root != protected_root(f, from) ? -TC_E_XDEV : 0;
 }
 
@@ -111,7 +132,7 @@ void fsm_write_once_due(struct fsm *f, uint64_t horizon, uint32_t max, struct cm
     struct row_bounds bounds;
     struct kv_iter *it;
 
-    if (!f->retention->write_once_used || !is_due(f->retention->queue_from, horizon))
+    if (!queue_is_used(f) || !is_due(f->retention->queue_from, horizon))
         return;
     it = queue_open(f, &bounds);
     for (; out->inos.n < max && kv_iter_valid(it) && is_due(key_get_u64(kv_iter_key(it), 1), horizon); kv_iter_next(it)) {
@@ -156,7 +177,7 @@ static void directory_visit(struct fsm *f, const struct inode *dir, uint64_t coo
 /* A file with hard links is counted in only one of its directories, so this looks at all of them. */
 static const struct inode *root_of_file(struct fsm *f, const struct inode *in)
 {
-    const struct inode *root = if_locking(lock_tree_of(f, in));
+    const struct inode *root = if_locking(f, lock_tree_of(f, in));
     struct row_bounds bounds;
     struct kv_iter *it;
 
@@ -164,7 +185,7 @@ static const struct inode *root_of_file(struct fsm *f, const struct inode *in)
         return root;
     it = row_iter(f, &bounds, key_u64(TAB_NAMES, in->ino), key_u64(TAB_NAMES, in->ino + 1));
     for (unsigned n = 0; !root && n < SCAN_MAX && kv_iter_valid(it); kv_iter_next(it), n++)
-        root = if_locking(protected_root(f, fsm_inode_get(f, key_get_u64(kv_iter_key(it), 9))));
+        root = if_locking(f, protected_root(f, fsm_inode_get(f, key_get_u64(kv_iter_key(it), 9))));
     row_iter_end(f, it);
     return root;
 }
@@ -178,9 +199,9 @@ static void file_visit(struct fsm *f, struct inode *in)
 
     in->lock_queued = 0;
     inode_dirty(f, in);
-    if (!root || in->retain_until)
+    if (!root || has_retention(f, in))
         return;
-    idle_ns = root->lock_idle * NS_PER_S;
+    idle_ns = idle_ns_of(root);
     r = lock_admit(f, root, in);
     if (r == -TC_E_MLINK)
         file_queue(f, in, idle_ns, QUEUED_LINKED);
@@ -188,7 +209,7 @@ static void file_visit(struct fsm *f, struct inode *in)
         file_queue(f, in, MAX(idle_ns - unchanged_ns, NS_PER_S), QUEUED_FILE);
     else if (r < 0)
         file_queue(f, in, MIN(idle_ns, RETRY_NS), QUEUED_FILE);
-    else
+    else if (!root->versioning || version_adopt_file(f, fsm_inode_get(f, root->ino), in))
         lock_store(f, in, retention_default(f, root), in->lock & RETAIN_LEGAL_HOLD);
 }
 
@@ -211,7 +232,7 @@ int op_write_once(struct fsm *f, const struct cmd_write_once *cmd)
         item_count(f, value, -1);
         if (in && S_ISREG(in->mode))
             file_visit(f, in);
-        else if (in && if_locking(lock_tree_of(f, in)))
+        else if (in && if_locking(f, lock_tree_of(f, in)))
             directory_visit(f, in, value);
     }
     return 0;
