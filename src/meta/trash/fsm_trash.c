@@ -405,10 +405,13 @@ static int drop(struct fsm *f, const struct trash_req *req, struct trash_res *re
     for (uint32_t i = 0; i < l->n; i += 2) {
         struct inode *dir = fsm_inode_get(f, l->items[i]);
         struct kv_value row = {0};
+        const struct inode *in;
         struct fsm_trash t;
 
         if (!dir || trash_get(f, dir->ino, l->items[i + 1], &row, &t) < 0)
             continue;
+        in = fsm_inode_get(f, t.ino);
+        res->protections_lost += in && (in->former_versioning || in->former_lock);
         forget(f, dir, &t);
         kv_value_free(&row);
         res->names++;

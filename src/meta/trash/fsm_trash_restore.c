@@ -74,6 +74,7 @@ static struct inode *dir_again(struct fsm *f, const struct inode *old, uint64_t 
         trash_retention_set(f, in->ino, keep->seconds);
     schedule_copy(f, old->ino, in->ino);
     class_dir_set(f, in, old->class_id);
+    res->protections_lost += !protected_tree_copy(f, old, in);
     if (trash_quota_get(f, old->ino, &quota)) {
         quota.dir = in->ino;
         res->quotas_lost += op_quota(f, &quota) < 0;
@@ -442,6 +443,10 @@ static int restore_inside(struct fsm *f, struct restore *r)
     status = op_rename(f, &rename, NULL);
     buf_unref(f->res->body); /* the caller expects a trash_res */
     f->res->body = NULL;
+    if (status == 0 && top) { /* The deletion has set the ctime of the top. */
+        inode_returns(f, r->in, top->ctime);
+        r->res->protections_lost += protected_trees_revive(f, r->in);
+    }
     r->res->ino = r->in->ino;
     r->res->names = 1;
     return status;
@@ -473,6 +478,8 @@ static int restore_step(struct fsm *f, struct restore *r)
     name_put(f, r->to, r->slot.cookie, r->req->name, r->in);
     quota_restored(f, r->in, r->to, r->to);
     trash_name_ends(f, r->in);
+    inode_returns(f, r->in, trash_absent_since(&r->t));
+    res->protections_lost += protected_trees_revive(f, r->in);
     r->to->mtime = r->to->ctime = f->now;
     res->names = 1;
     return 0;

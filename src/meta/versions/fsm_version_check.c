@@ -78,6 +78,7 @@ const char *fsm_versions_mismatch(struct fsm *f)
         struct inode *root = ((const uint8_t *)key.data)[1] == VERSIONS_ROOTS ? fsm_inode_get(f, key_get_u64(key, 2)) : NULL;
         struct census c;
 
+        expected += ((const uint8_t *)key.data)[1] == VERSIONS_WAITING;
         if (!root)
             continue;
         c = census_take(f, root);

@@ -2,6 +2,7 @@
 /* Implements protected_tree.h. The settings are in the inode of the top directory, and a row for each tree lets entries find them all. */
 #include "meta/versions/protected_tree.h"
 
+#include "common/wire/retention.h"
 #include "meta/fsm/standing.h"
 #include "meta/versions/version_rows.h"
 
@@ -74,7 +75,7 @@ bool file_has_one_name(const struct inode *in)
     return S_ISREG(in->mode) && in->nlink == 1 && !in->trash.names;
 }
 
-static uint32_t roots_count(struct fsm *f)
+uint32_t protected_trees_count(struct fsm *f)
 {
     struct row_bounds bounds;
     struct kv_iter *it = roots_open(f, &bounds);
@@ -96,7 +97,7 @@ int protected_tree_admit(struct fsm *f, const struct inode *dir)
         return -TC_E_BUSY;
     if (protected_root(f, dir) || protected_below(f, dir, false))
         return -TC_E_XDEV;
-    return roots_count(f) < PROTECTED_TREES_MAX ? 0 : -TC_E_LIMIT;
+    return protected_trees_count(f) < PROTECTED_TREES_MAX ? 0 : -TC_E_LIMIT;
 }
 
 void protected_tree_changed(struct fsm *f, struct inode *dir)
@@ -114,7 +115,13 @@ void protected_tree_deleted(struct fsm *f, struct inode *dir)
     if (!is_root(dir))
         return;
     ASSERT(dir->size == 0 && dir->version_rows == 0);
-    dir->versioning = dir->versioned_since = dir->lock = dir->retain_for = 0;
+    if (fsm_level(f) >= LEVEL_POSIX && (dir->versioning || (dir->lock & RETAIN_MODES))) {
+        dir->former_versioning = dir->versioning;
+        dir->former_lock = dir->lock;
+    } else {
+        dir->versioned_since = dir->retain_for = 0;
+    }
+    dir->versioning = dir->lock = 0;
     protected_tree_changed(f, dir);
 }
 

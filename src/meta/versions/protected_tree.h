@@ -28,7 +28,13 @@ int protected_tree_admit(struct fsm *f, const struct inode *dir);
 /* Call this after a change of `versioning` or `lock` of the directory @dir. */
 void protected_tree_changed(struct fsm *f, struct inode *dir);
 void protected_tree_deleted(struct fsm *f, struct inode *dir);
+uint32_t protected_trees_count(struct fsm *f);
 void protected_trees_clock_reset(struct fsm *f);
+
+/* Lets the new directory @dir wait for the setting that the deleted directory @old had. Returns false if that setting is lost. */
+bool protected_tree_copy(struct fsm *f, const struct inode *old, struct inode *dir);
+/* Call this when @top has returned from the trash. Returns the number of directories in it that could not get their setting. */
+uint64_t protected_trees_revive(struct fsm *f, struct inode *top);
 
 /* These return the error for a hard link, and for moving a directory. */
 int protected_link_check(struct fsm *f, const struct inode *in, const struct inode *dir);

@@ -20,6 +20,7 @@ enum versions_table {
     VERSIONS_INODES = 'i',  /* inode -> directory, key */
     VERSIONS_ROOTS = 'r',   /* directory: the top of a protected tree */
     VERSIONS_ROWS = 'v',    /* directory, key, sequence number */
+    VERSIONS_WAITING = 'w', /* directory: it is being restored, and was the top of a protected tree */
 };
 
 struct version_key {
