@@ -2,9 +2,12 @@
 /* Implements home.h. Missing parents of a home directory are created as the gateway, and only the directory itself as the user. */
 #include "gateway/home.h"
 
+/* Every user has a name, because a bucket keeps only what a named user deletes, and not the gateway's own temporary files. */
 struct pathfs_user user_identity(const struct user *user)
 {
-    return (struct pathfs_user){.name = user->name, .mapped = user->mapped, .uid = user->uid, .gid = user->gid};
+    const char *name = user->name[0] ? user->name : "anonymous";
+
+    return (struct pathfs_user){.name = name, .mapped = user->mapped, .uid = user->uid, .gid = user->gid};
 }
 
 static void release_user(struct fiber *f TC_UNUSED, void *user)

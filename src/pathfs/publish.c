@@ -158,20 +158,11 @@ static int inherit(struct fiber *f, struct pathfs_temp *t, const struct pathfs_p
     return r;
 }
 
-static int put_file(struct fiber *f, const struct pathfs_temp *t, const struct pathfs_publication *p, struct pathfs_name to,
-                    const struct setattr_req *set)
-{
-    const struct pathfs_name from = {.dir = t->dir, .name = t->name};
-    int r = pathfs_setattr(f, set);
-
-    return r < 0 ? r : pathfs_rename(f, from, to, p->replaced ? 0 : RENAME_NOREPLACE, p->user);
-}
-
 /* The request includes the attributes, which makes up for the log entry that ends the write lease. */
 static int put_version(struct fiber *f, const struct pathfs_temp *t, struct pathfs_publication *p, struct pathfs_name to,
                        const struct setattr_req *set)
 {
-    struct versioning_req req = *p->version;
+    struct versioning_req req = p->version ? *p->version : pathfs_versioning_at(VERSIONING_PUT, to);
     struct versioning_res res = {0};
     int r;
 
@@ -186,8 +177,26 @@ static int put_version(struct fiber *f, const struct pathfs_temp *t, struct path
     req.attrs = *set;
     req.has_attrs = req.attrs.has_ctx = true;
     r = pathfs_versioning(f, req, p->user, &res);
-    p->version_id = res.id;
+    p->version_id = p->version ? res.id : 0;
     return r;
+}
+
+/* Only the metadata servers know whether a directory above the caller's root is versioned. */
+static int put_file(struct fiber *f, const struct pathfs_temp *t, struct pathfs_publication *p, struct pathfs_name to,
+                    const struct setattr_req *set)
+{
+    const struct pathfs_name from = {.dir = t->dir, .name = t->name};
+    const uint32_t flags = p->replaced ? 0 : RENAME_NOREPLACE;
+    int r = pathfs_setattr(f, set);
+
+    r = r < 0 ? r : pathfs_rename(f, from, to, flags | TC_RENAME_PUBLISH, p->user);
+    if (r != -TC_E_NOLCK)
+        return r;
+    r = put_version(f, t, p, to, set);
+    if (r != -TC_E_ISDIR && r != -TC_E_INVAL) /* It replaces a symbolic link, or the temporary file is in the bucket too. */
+        return r;
+    r = pathfs_rename(f, from, to, flags, p->user);
+    return r < 0 ? r : pathfs_version_keep(f, to);
 }
 
 int pathfs_publish(struct fiber *f, struct pathfs_temp *temp, struct pathfs_publication *p)

@@ -64,6 +64,7 @@ struct pathfs_publication {
 /*
  * Gives the file, whose data must be durable, its name. It inherits the owner, permission bits (without setuid, setgid and sticky), ACL and
  * extended attributes of a file that it replaces, except for attributes that it has itself or that describe the old content. A new file
- * gets what it would have got if it had been created in the directory. After a failure, it may be called again.
+ * gets what it would have got if it had been created in the directory. Where versioning is enabled, it becomes a version and gets the
+ * default retention even without p->version. After a failure, it may be called again.
  */
 int pathfs_publish(struct fiber *f, struct pathfs_temp *temp, struct pathfs_publication *p);

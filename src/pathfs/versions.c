@@ -9,6 +9,18 @@ int pathfs_versioning(struct fiber *f, struct versioning_req req, struct pathfs_
                                ret_res);
 }
 
+struct versioning_req pathfs_versioning_at(enum versioning_op op, struct pathfs_name at)
+{
+    return (struct versioning_req){.op = op, .bucket = at.dir, .key = wire_str_of(at.name), .dir = at.dir, .name = wire_str_of(at.name)};
+}
+
+int pathfs_version_keep(struct fiber *f, struct pathfs_name at)
+{
+    const int r = pathfs_versioning(f, pathfs_versioning_at(VERSIONING_KEEP, at), (struct pathfs_user){0}, &(struct versioning_res){0});
+
+    return pathfs_is_gone(r) || r == -TC_E_CHANGED || r == -TC_E_ISDIR || r == -TC_E_MLINK || r == -TC_E_BUSY ? 0 : r;
+}
+
 int pathfs_version_list(struct fiber *f, const struct version_list_req *req, struct version_list_res *out)
 {
     *out = (struct version_list_res){0};
