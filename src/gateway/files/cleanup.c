@@ -77,7 +77,7 @@ static int remove_tree(struct fiber *f, void *arg)
 
     if (r == 0 && strncmp(t->name, STAGING_PREFIX, strlen(STAGING_PREFIX)) == 0 && node.mtime + STAGING_KEPT_NS > cleanup_time(f))
         return 0;
-    r = r < 0 ? r : pathfs_remove(f, (struct pathfs_name){.dir = t->dir, .name = t->name}, (struct pathfs_user){0});
+    r = r < 0 ? r : pathfs_remove(f, (struct pathfs_name){.dir = t->dir, .name = t->name}, (struct pathfs_user){0}, NULL);
     /* Gateways of earlier releases moved such trees here. They stay for the operator, and must not hold up the other entries. */
     if (r == -PATHFS_HAS_SNAPSHOTS)
         LOG_WARN("gateway", "a deleted directory still has snapshots; move it back or delete them",

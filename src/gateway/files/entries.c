@@ -44,7 +44,7 @@ int files_delete(struct request *rq, const struct path *path)
     at = pathfs_last(&p);
     at.expect = change_expects(rq->x, &p.node);
     if (S_ISDIR(p.node.mode) && flag_is_set(rq->x, "recursive"))
-        r = pathfs_remove(rq->f, at, files_user(rq));
+        r = pathfs_remove(rq->f, at, files_user(rq), NULL);
     else
         r = pathfs_unlink(rq->f, at, S_ISDIR(p.node.mode), files_user(rq));
     if (r == 0)

@@ -76,7 +76,7 @@ int s3_upload_find(struct s3_request *r, struct s3_upload *out)
 int s3_upload_remove(struct fiber *f, struct s3 *s3, uint64_t parent, const char *id)
 {
     s3_layout_forget(s3, id);
-    return s3_upload_status(pathfs_remove(f, (struct pathfs_name){.dir = parent, .name = id}, (struct pathfs_user){0}));
+    return s3_upload_status(pathfs_remove(f, (struct pathfs_name){.dir = parent, .name = id}, (struct pathfs_user){0}, NULL));
 }
 
 int s3_abort_upload(struct s3_request *r)
