@@ -9,11 +9,11 @@
 #include "namespace/version_id.h"
 #include "namespace/versions.h"
 
-#define PAGE_ITEMS 100U /* With only the fields that are passed on, they fit into a struct tercet_message. */
+#define PAGE_ITEMS 100U /* Without their keys, and with only the fields that are passed on, they fit into a struct tercet_message. */
 
 struct version_listing {
     struct version_list_req req;
-    char key[VERSION_KEY_MAX];
+    char key[VERSION_KEY_MAX], from_key[VERSION_KEY_MAX + 1];
     uint64_t dir_btime;
     tc_bytes_fn *answered;
 };
@@ -26,6 +26,26 @@ static bool may_see(const struct version_item *it, const struct identity *who, b
     if (who->privileged || who->uid == file.uid)
         return true;
     return is_entry && (!file.acl.n || acl_check(file.acl) == 0) && ancestor_permits(&file, who, R_OK) == SEARCH_ALLOWED;
+}
+
+/* Leaves the attributes that say when the version was current. */
+static struct attr attr_shown(const struct attr *a)
+{
+    return (struct attr){.ino = a->ino, .size = a->size, .btime = a->btime, .named = a->named, .absent_from = a->absent_from,
+                         .absent_to = a->absent_to};
+}
+
+static void filter_tree(struct version_list_res *res, const struct identity *who, const struct version_listing *l)
+{
+    if (!who->privileged) { /* They could probe for names with a prefix or a position. */
+        *res = (struct version_list_res){.items = {res->items.items, res->items.n && !l->req.prefix.n && !l->req.from_key.n}, .eof = true};
+        if (res->items.n)
+            res->items.items[0] = (struct version_item){0};
+        return;
+    }
+    versions_keep_below(res, l->dir_btime);
+    for (uint32_t i = 0; i < res->items.n; i++)
+        res->items.items[i].attr = attr_shown(&res->items.items[i].attr);
 }
 
 static void filter(struct version_list_res *res, const struct identity *who, bool is_entry)
@@ -41,7 +61,7 @@ static void filter(struct version_list_res *res, const struct identity *who, boo
         if (it.has_attr ? !may_see(&it, who, is_entry) : !shows_markers)
             continue;
         it.key.n = it.xattr.n = 0;
-        it.attr = (struct attr){.ino = it.attr.ino, .size = it.attr.size};
+        it.attr = attr_shown(&it.attr);
         res->items.items[n++] = it;
     }
     *res = (struct version_list_res){.items = {res->items.items, n}, .eof = res->eof, .from_seq = res->eof ? 0 : res->from_seq,
@@ -62,8 +82,12 @@ static void listed(void *arg, int status, const void *data, size_t len)
     if (status == 0) {
         caller_identity(op->req, &who);
         res.items.n = identity_suits_servers(&who) ? res.items.n : 0;
-        versions_keep_below(&res, l->dir_btime);
-        filter(&res, &who, !memchr(l->key, '/', l->req.prefix.n));
+        if (l->req.exact) {
+            versions_keep_below(&res, l->dir_btime);
+            filter(&res, &who, !memchr(l->key, '/', l->req.prefix.n));
+        } else {
+            filter_tree(&res, &who, l);
+        }
         reply = wire_encode(&version_list_res_schema, &res);
         free(who.groups);
     }
@@ -95,30 +119,37 @@ static void dir_examined(void *arg, int status, const struct tc_entry *dir)
     access_check(op, &dir->attr, X_OK, dir_checked);
 }
 
+static struct wire_str copy_to(char *room, struct wire_str text)
+{
+    return (struct wire_str){text.n ? memcpy(room, text.p, text.n) : room, text.n};
+}
+
 void bucket_versions_list(struct fop *op, const struct version_list_req *req, tc_bytes_fn *answered)
 {
     struct version_listing *l;
-    struct wire_str key;
 
-    if (!req->exact || req->prefix.n == 0 || req->prefix.n > VERSION_KEY_MAX || tc_client_level(op->m->client) < LEVEL_BOUNDED) {
-        answered(op, req->exact ? -TC_E_NODATA : -TC_E_INVAL, NULL, 0);
+    if ((req->exact && req->prefix.n == 0) || req->prefix.n > sizeof(l->key) || req->from_key.n > sizeof(l->from_key) ||
+        tc_client_level(op->m->client) < LEVEL_BOUNDED) {
+        answered(op, -TC_E_NODATA, NULL, 0);
         return;
     }
     l = op->state = tc_calloc(1, sizeof(*l));
     op->free_state = free;
-    key = (struct wire_str){memcpy(l->key, req->prefix.p, req->prefix.n), req->prefix.n};
     l->answered = answered;
-    l->req = (struct version_list_req){.dir = op->ino, .prefix = key, .exact = true, .from_key = key, .from_seq = req->from_seq,
-                                       .after_id = req->after_id, .max = PAGE_ITEMS, .xattr = wire_str_of(ACL_ACCESS)};
+    l->req = (struct version_list_req){.dir = op->ino, .prefix = copy_to(l->key, req->prefix), .exact = req->exact,
+                                       .from_key = copy_to(l->from_key, req->exact ? req->prefix : req->from_key),
+                                       .from_seq = req->from_seq, .after_id = req->after_id,
+                                       .max = req->max ? MIN(req->max, PAGE_ITEMS) : PAGE_ITEMS,
+                                       .xattr = wire_str_of(req->exact ? ACL_ACCESS : "")};
     op->call = tc_getattr(op->m->client, op->ino, dir_examined, op);
 }
 
 void bucket_versions_restore(struct fop *op, const struct versioning_req *req, uint32_t uid, struct wire_u64s groups, tc_bytes_fn *answered)
 {
-    const struct versioning_req restore = {.op = VERSIONING_RESTORE, .bucket = req->bucket, .key = req->key, .dir = op->ino,
+    const struct versioning_req restore = {.op = req->op, .bucket = req->bucket, .key = req->key, .dir = op->ino,
                                            .name = req->name, .id = req->id, .uid = uid, .groups = groups};
 
-    if (req->op == VERSIONING_RESTORE)
+    if (req->op == VERSIONING_RESTORE || req->op == VERSIONING_KEEP)
         op->call = tc_leader_request(op->m->client, MSG_VERSIONING, &restore, answered, op);
     else
         answered(op, -TC_E_INVAL, NULL, 0);
