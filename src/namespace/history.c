@@ -131,16 +131,19 @@ static struct version_place *current_place(const struct history *h)
 static void add_row(struct history *h, unsigned dir, const struct version_item *it, struct row_cursor *last)
 {
     const struct version_place place = {.dir = dir, .version_id = it->id, .has_row = true, .is_marker = !it->has_attr};
-    const uint64_t time = it->superseded ? MIN(it->time, it->superseded) : it->time;
+    struct file_version row = version_in_bucket(it);
 
-    last->at = MIN(time, last->at - (last->at > 0));
+    row.at = row.since = last->at = MIN(row.at, last->at - (last->at > 0));
     last->id = it->id;
     last->done = it->oldest;
     if (it->has_attr && !it->superseded && current_place(h) && h->list[0].ino == ino_count(it->attr.ino)) {
         *current_place(h) = place;
-        h->list[0].since = MIN(h->list[0].since, last->at);
+        h->list[0].since = MIN(h->list[0].since, row.since);
+        h->list[0].until = row.until;
+        h->list[0].absent_from = row.absent_from;
+        h->list[0].absent_to = row.absent_to;
     } else {
-        (void)add(h, (struct file_version){.at = last->at, .since = last->at, .size = it->attr.size, .mtime = it->time}, place);
+        (void)add(h, row, place);
     }
 }
 
@@ -158,6 +161,7 @@ static int add_rows(struct history *h, unsigned dir, struct row_cursor *last)
         for (uint32_t i = 0; i < res.items.n; i++)
             add_row(h, dir, &res.items.items[i], last);
         last->versioned_since = res.versioned_since;
+        h->is_versioned = true;
         req.from_seq = res.from_seq;
         h->truncated = !res.eof && h->max && h->n >= h->max;
         last->done = last->done || h->truncated;

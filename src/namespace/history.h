@@ -41,6 +41,7 @@ struct history {
     struct file_version *list; /* The snapshots of nearer directories come first. */
     size_t n;
     bool truncated;
+    bool is_versioned; /* The file is in a versioned bucket. */
     uint64_t trash_keep_s;
     bool knows_trash; /* false if the caller may not read the trash of the file's directory */
     struct wire_arena places;

@@ -13,11 +13,21 @@ static int newest_first(const void *a, const void *b)
     return x->at < y->at ? 1 : x->at > y->at ? -1 : 0;
 }
 
+struct file_version version_in_bucket(const struct version_item *it)
+{
+    const uint64_t until = it->superseded ? it->superseded : VERSION_NOW, time = MIN(it->time, until);
+
+    return (struct file_version){.at = time, .since = time, .until = until, .absent_from = it->attr.absent_from,
+                                 .absent_to = it->attr.absent_to, .size = it->attr.size, .mtime = it->time};
+}
+
 /* The inode that a truncate leaves is born at that moment, but its content is older. */
 struct file_version version_in_trash(const struct trash_item *it)
 {
     uint64_t since = it->btime == it->removed ? it->mtime : MAX(it->mtime, it->btime);
 
+    if (it->superseded)
+        return version_in_bucket(&(struct version_item){.time = it->version_time, .superseded = it->superseded, .attr.size = it->bytes});
     return (struct file_version){.at = it->removed, .since = since, .size = it->bytes, .mtime = it->mtime};
 }
 
@@ -75,4 +85,20 @@ const struct file_version *versions_at(const struct file_version *list, size_t n
             then = &list[i];
     }
     return then;
+}
+
+bool version_was_current(const struct file_version *version, uint64_t when)
+{
+    return version->since <= when && when < version->until && (when < version->absent_from || when >= version->absent_to);
+}
+
+bool versions_have_gap(const struct file_version *list, size_t n, const struct file_version *found, uint64_t when)
+{
+    if (found->until)
+        return !version_was_current(found, when);
+    for (size_t i = 0; i < n; i++) {
+        if (list[i].until > found->at && list[i].until <= when)
+            return true;
+    }
+    return false;
 }

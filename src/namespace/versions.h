@@ -17,6 +17,8 @@
 struct file_version {
     uint64_t at;    /* when the file was last seen in this state; VERSION_NOW for the current version */
     uint64_t since; /* It has been in this state at least since this time. */
+    /* Of a version or a delete marker of a bucket: it was current from `since` to `until`, except between the other two times. */
+    uint64_t until, absent_from, absent_to;
     uint64_t size, mtime;
     uint64_t ctime;
     uint64_t ino;  /* the live inode number; 0 in the trash, where nothing proves that two versions are identical */
@@ -24,6 +26,8 @@ struct file_version {
     void *it;      /* the caller's data for this version */
 };
 
+/* Describes a row of a bucket as a version. It is dated as S3 shows it. */
+struct file_version version_in_bucket(const struct version_item *it);
 /* Describes an item of the trash as a version. */
 struct file_version version_in_trash(const struct trash_item *it);
 /*
@@ -46,3 +50,7 @@ void versions_sort(struct file_version *list, size_t n); /* newest first */
 size_t versions_fold(struct file_version *list, size_t n, void (*merge)(void *newer, void *older));
 /* Returns the version in a sorted @list that was current at @when, or else the last one before then. Returns NULL if there is none. */
 const struct file_version *versions_at(const struct file_version *list, size_t n, uint64_t when);
+/* Was this version of a bucket the current one at @when? */
+bool version_was_current(const struct file_version *version, uint64_t when);
+/* Does a bucket's history show that @found, which versions_at() has returned, was no longer the file's content at @when? */
+bool versions_have_gap(const struct file_version *list, size_t n, const struct file_version *found, uint64_t when);
