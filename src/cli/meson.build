@@ -51,6 +51,8 @@ cli_sources = files(
   'dispatch/help.c',
   'dispatch/table.c',
   'files/bucket_restore.c',
+  'files/bucket_rewind.c',
+  'files/bucket_rows.c',
   'files/cmd_clone.c',
   'files/cmd_lock.c',
   'files/cmd_quota.c',

@@ -1,13 +1,69 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Restores a version of a versioned bucket through a mount (PROTOCOL 20.6). */
+/* Restores a version of a versioned bucket through a mount (bucket.h). */
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <uthash.h>
 
-#include "cli/files/mount_history.h"
+#include "cli/files/bucket.h"
+#include "cli/files/trash.h"
 
 #define DIR_FLAGS (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+
+/* The trash of one directory, which is read once however many of its subdirectories are missing. */
+struct deleted_dirs {
+    uint64_t ino;
+    struct trash_entries entries; /* by name */
+    UT_hash_handle hh;
+};
+
+/* ---- missing directories ---- */
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(((const struct trash_entry *)a)->path, ((const struct trash_entry *)b)->path);
+}
+
+static const struct trash_entries *trash_of(struct bucket_restore *b, int dir, uint64_t ino)
+{
+    struct deleted_dirs *d;
+
+    HASH_FIND(hh, b->deleted, &ino, sizeof(ino), d);
+    if (!d) {
+        d = tc_calloc(1, sizeof(*d));
+        d->ino = ino;
+        (void)trash_read(dir, (struct trash_list_req){.here = true}, &d->entries); /* What cannot be read is created. */
+        if (d->entries.n)
+            qsort(d->entries.items, d->entries.n, sizeof(*d->entries.items), by_name);
+        HASH_ADD(hh, b->deleted, ino, sizeof(d->ino), d);
+    }
+    return &d->entries;
+}
+
+/* Restores the directory that was called @name at b->time, with its permissions and settings but without its files. */
+static bool dir_undelete(struct bucket_restore *b, int parent, const char *name)
+{
+    struct stat st;
+    const struct trash_entries *l = fstat(parent, &st) == 0 ? trash_of(b, parent, st.st_ino) : &(struct trash_entries){0};
+    const size_t first = LOWER_BOUND(k, (uint32_t)l->n, strcmp(l->items[k].path, name) < 0);
+
+    for (size_t i = first; i < l->n && strcmp(l->items[i].path, name) == 0; i++) {
+        const struct trash_entry *e = &l->items[i];
+        struct trash_req req = {.op = TRASH_RESTORE, .dir = e->dir, .id = e->id, .name = wire_str_of(name), .since = UINT64_MAX};
+        struct trash_res res = {.more = true};
+        int r = 0;
+
+        /* An upload is dated just before it creates its directories. */
+        if (!S_ISDIR(e->mode) || e->whole || e->btime > b->time + NS_PER_S || e->removed < b->time)
+            continue;
+        while (r == 0 && res.more)
+            r = trash_ask_change(parent, &req, &res);
+        return r == 0;
+    }
+    return false;
+}
 
 /* A new directory gets the permissions of its parent and, if root creates it, also the owner. Returns -1 with errno set on failure. */
 static int dir_create(int parent, const char *name)
@@ -25,61 +81,99 @@ static int dir_create(int parent, const char *name)
     return fd;
 }
 
-/* Opens the directory of the file, after creating those in m->rest. */
-static int parent_open(const struct mount_history *m)
+/* ---- requests ---- */
+
+static int restore_in(struct bucket_restore *b, int dir, const char *name)
 {
-    char *copy = tc_strdup(m->rest), *rest = copy;
-    int fd = fcntl(m->fd, F_DUPFD_CLOEXEC, 0);
-
-    for (const char *name = strsep(&rest, "/"); fd >= 0 && rest; name = strsep(&rest, "/")) {
-        int next = dir_create(fd, name);
-
-        close_fd(&fd);
-        fd = next;
-    }
-    free(copy);
-    return fd;
-}
-
-static int refused(const struct mount_history *m, const char *path, int r)
-{
-    const char *file = cli_quote(path);
-
-    switch (r) {
-    case -TC_E_NODATA:
-        return cli_fail(m->cli, geteuid() ? FAIL_PERMISSION : FAIL_NOT_FOUND, "%s: that version has just been deleted%s", file,
-                        geteuid() ? ", or it belongs to another user and only root can restore it" : "");
-    case -TC_E_OPNOTSUPP:
-        return cli_fail(m->cli, FAIL_LIMIT, "%s: that version cannot be cloned; copy it through S3 instead", file);
-    case -TC_E_MLINK:
-        return cli_fail(m->cli, FAIL_REFUSED, "%s: the current file has other hard links; rename it and try again", file);
-    case -TC_E_ISDIR:
-        return cli_fail(m->cli, FAIL_EXISTS, "%s is not a regular file; rename it and try again", file);
-    case -TC_E_CHANGED:
-    case -TC_E_NOENT:
-        return cli_fail(m->cli, FAIL_AGAIN, "%s: its directory was deleted during the restore; try again", file);
-    default:
-        return mount_report_error(m->cli, "versioned buckets", path, r);
-    }
-}
-
-int bucket_restore(const struct mount_history *m, const char *path, const struct version_place *version, uint64_t *ret_id)
-{
-    const char *slash = strrchr(m->rest, '/');
-    struct versioning_req req = {.has_ctx = true, .op = VERSIONING_RESTORE, .key = wire_str_of(m->paths[version->dir]),
-                                 .name = wire_str_of(slash ? slash + 1 : m->rest), .id = version->version_id};
-    int top = open(m->dirs[version->dir], O_RDONLY | O_DIRECTORY | O_CLOEXEC), dir = top < 0 ? -1 : parent_open(m), r = 1;
-    struct versioning_res res = {0};
+    struct versioning_req req = {.has_ctx = true, .op = VERSIONING_RESTORE, .key = wire_str_of(b->key), .name = wire_str_of(name),
+                                 .id = b->id};
     struct stat st;
 
-    if (dir >= 0 && fstat(top, &st) == 0) {
-        req.bucket = st.st_ino;
-        (void)ioctl(dir, TERCET_IOC_CLONES); /* If that fails, so does the restore. */
-        r = mount_request_from(dir, top, MSG_VERSIONING, &req, &res);
+    if (fstat(b->top, &st) < 0)
+        return 1;
+    req.bucket = st.st_ino;
+    (void)ioctl(dir, TERCET_IOC_CLONES); /* If that fails, so does the restore. */
+    return mount_request_from(dir, b->top, MSG_VERSIONING, &req, &b->res);
+}
+
+/* The length of a key limits the depth. A restore that fails deletes the directories that it has added. */
+static int restore_below(struct bucket_restore *b, int dir, const char *rest)
+{
+    const char *slash = strchr(rest, '/');
+    bool added = false;
+    char *name;
+    int next, r, err;
+
+    if (!slash)
+        return restore_in(b, dir, rest);
+    name = tc_asprintf("%.*s", (int)(slash - rest), rest);
+    next = openat(dir, name, DIR_FLAGS);
+    if (next < 0 && errno == ENOENT) {
+        added = true;
+        next = dir_undelete(b, dir, name) ? openat(dir, name, DIR_FLAGS) : dir_create(dir, name);
     }
-    close_fd(&top);
-    close_fd(&dir);
-    if (r == 0)
-        *ret_id = res.id;
-    return r ? refused(m, path, r) : 0;
+    r = next < 0 ? 1 : restore_below(b, next, slash + 1);
+    err = errno;
+    close_fd(&next);
+    if (r != 0 && added)
+        (void)unlinkat(dir, name, AT_REMOVEDIR);
+    free(name);
+    errno = err;
+    return r;
+}
+
+int bucket_restore(struct bucket_restore *b)
+{
+    return restore_below(b, b->from, b->rest);
+}
+
+void bucket_restore_fini(struct bucket_restore *b)
+{
+    struct deleted_dirs *d = b->deleted;
+
+    HASH_CLEAR(hh, b->deleted);
+    for (struct deleted_dirs *next; d; d = next) {
+        next = d->hh.next;
+        trash_entries_free(&d->entries);
+        free(d);
+    }
+}
+
+const char *bucket_restore_refusal(int r, enum failure *ret_code)
+{
+    switch (r) {
+    case -TC_E_NODATA:
+        *ret_code = geteuid() ? FAIL_PERMISSION : FAIL_NOT_FOUND;
+        return geteuid() ? "that version has just been deleted, or it belongs to another user and only root can restore it"
+                         : "that version has just been deleted";
+    case -TC_E_OPNOTSUPP:
+        *ret_code = FAIL_LIMIT;
+        return "that version cannot be cloned; copy it through S3 instead";
+    case -TC_E_MLINK:
+        *ret_code = FAIL_REFUSED;
+        return "the current file has other hard links; rename it and try again";
+    case -TC_E_ISDIR:
+        *ret_code = FAIL_EXISTS;
+        return "what has that name is not a regular file; rename it and try again";
+    case -TC_E_CHANGED:
+    case -TC_E_NOENT:
+        *ret_code = FAIL_AGAIN;
+        return "its directory was deleted during the restore; try again";
+    default:
+        return NULL;
+    }
+}
+
+int bucket_keep(int dir, const char *name)
+{
+    struct versioning_req req = {.has_ctx = true, .op = VERSIONING_KEEP, .key = wire_str_of(name), .name = wire_str_of(name)};
+    int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), r = 1;
+    struct stat st;
+
+    if (fd >= 0 && fstat(fd, &st) == 0) {
+        req.bucket = st.st_ino;
+        r = mount_request(fd, MSG_VERSIONING, &req, &(struct versioning_res){0});
+    }
+    close_fd(&fd);
+    return r;
 }

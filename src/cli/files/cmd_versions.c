@@ -5,7 +5,8 @@
  * be neither in the trash nor in a snapshot, or if an SQLite journal of the current version would be applied to the restored one. The file
  * may have been deleted, and all requests go through the mount.
  *
- * In a versioned bucket, the list also has the versions and delete markers that S3 shows, and bucket_restore.c restores those.
+ * In a versioned bucket, the list also has the versions and delete markers that S3 shows, and bucket_restore.c restores those. For a
+ * directory there, --restore is in bucket_rewind.c.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -15,6 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/files/bucket.h"
 #include "cli/files/mount_history.h"
 #include "cli/files/trash.h"
 #include "cli/files/version_copy.h"
@@ -22,6 +24,7 @@
 #include "namespace/version_id.h"
 
 static const char *wanted; /* the value of --restore, or NULL */
+static bool dry_run;
 
 /* ---- output ---- */
 
@@ -46,7 +49,7 @@ static void print_list(struct mount_history *v)
         if (it->snapshot)
             fputs(cli_quote(mount_history_path(v, it)), stdout);
         else if (it->trash_id)
-            printf("in the trash");
+            printf(one->until ? "deleted version, in the trash" : "in the trash");
         if (older)
             printf(" (and %u older identical version%s)", older, plural(older));
         putchar('\n');
@@ -143,6 +146,9 @@ static int choose(struct mount_history *v, const char *path, struct file_version
     if (!one)
         return cli_fail(cli, FAIL_NOT_FOUND, "%s: no version is that old; the oldest is from %s", cli_quote(path),
                         oldest == VERSION_NOW ? "now" : format_time(oldest, at));
+    if (versions_have_gap(v->history.list, v->history.n, one, when))
+        return cli_fail(cli, FAIL_NOT_FOUND, "%s: the version or delete marker of %s has been deleted%s; choose another from the list",
+                        cli_quote(path), format_time(when, at), geteuid() ? ", or you may not read it" : "");
     *ret = *one;
     return 0;
 }
@@ -235,20 +241,44 @@ static const char *active_journal(int dir, const char *path)
 
 static int restore_from_bucket(const struct mount_history *v, const char *path, const struct file_version *one, bool json)
 {
+    const struct version_place *it = one->it;
+    struct bucket_restore b = {.from = v->fd, .key = v->paths[it->dir], .rest = v->rest, .id = it->version_id, .time = one->at};
     char at[32], text[VERSION_ID_SIZE];
-    uint64_t id = 0;
+    const char *refusal;
+    enum failure code;
     int r;
 
-    if (version_place_of(one)->is_marker)
+    if (it->is_marker)
         return cli_fail(v->cli, FAIL_NOT_FOUND, "%s: that is the delete marker of %s; choose an earlier version", cli_quote(path),
                         format_time(one->at, at));
-    r = bucket_restore(v, path, one->it, &id);
-    if (r == 0 && json)
-        json_print_line(json_pack("{s:f, s:s}", "restored", (double)one->at / 1e9, "version_id", version_id_format(id, text)));
-    else if (r == 0)
+    b.top = open(v->dirs[it->dir], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    r = b.top < 0 ? 1 : bucket_restore(&b);
+    refusal = bucket_restore_refusal(r, &code);
+    if (refusal)
+        r = cli_fail(v->cli, code, "%s: %s", cli_quote(path), refusal);
+    else if (r)
+        r = mount_report_error(v->cli, "versioned buckets", path, r);
+    else if (json)
+        json_print_line(json_pack("{s:f, s:s, s:b}", "restored", (double)one->at / 1e9, "version_id", version_id_format(b.res.id, text),
+                                  "restricted", b.res.closed));
+    else
         printf("Restored %s to its version of %s, as the new version %s\n", cli_quote(path), format_time(one->at, at),
-               version_id_format(id, text));
+               version_id_format(b.res.id, text));
+    if (r == 0 && b.res.closed)
+        cli_note(v->cli, "%s got a stricter mode or ACL than that version had, to stay as private as before", cli_quote(path));
+    close_fd(&b.top);
+    bucket_restore_fini(&b);
     return r;
+}
+
+/* What returns to a bucket from a snapshot or the trash becomes a version, like an upload. */
+static void keep_in_bucket(const struct mount_history *v, const char *path)
+{
+    const int r = v->history.is_versioned ? bucket_keep(v->fd, v->rest) : 0;
+
+    if (r && r != -TC_E_ISDIR)
+        cli_note(v->cli, "%s is not a version of its bucket, and is not locked: %s", cli_quote(path),
+                 r == -TC_E_VERSION ? "that needs tercet meta upgrade" : mount_strerror(r));
 }
 
 /* Says where the file that a restore has replaced is now. */
@@ -299,6 +329,8 @@ static int restore(struct mount_history *v, const char *path, bool json)
     /* In place, the version would have its own ACL and mode for a moment. */
     if (!there || v->limits.object.is_private || v->limits.object.withheld || !replace_in_place(v, path, one->it, &r))
         r = bring_back(v, path, one);
+    if (r == 0)
+        keep_in_bucket(v, path);
     saved = mount_history_path(v, one->it);
     journal = r == 0 && saved ? active_journal(AT_FDCWD, saved) : NULL;
     if (journal)
@@ -336,17 +368,58 @@ static int list_or_restore(struct mount_history *v, const char *path, bool json)
     return 0;
 }
 
+static bool note_row(void *found, const struct version_item *row TC_UNUSED)
+{
+    *(bool *)found = true;
+    return false;
+}
+
+/* Is the path of @tree also a key? */
+static bool has_own_rows(const struct bucket_tree *tree)
+{
+    const struct version_list_req req = {.has_ctx = true, .prefix = {tree->prefix, (uint32_t)strlen(tree->prefix) - 1}, .exact = true};
+    struct version_list_res res;
+
+    return *tree->prefix && mount_request(tree->top, MSG_VERSION_LIST, &req, &res) == 0 && res.items.n > 0;
+}
+
+/* Is @path a directory, or has it been one whose keys have all been deleted? A final slash decides it. */
+static bool means_tree(const char *path, struct bucket_tree *tree)
+{
+    struct stat st;
+    bool found = false;
+
+    if (*path && path[strlen(path) - 1] == '/')
+        return true;
+    if (lstat(path, &st) == 0)
+        return S_ISDIR(st.st_mode);
+    return geteuid() == 0 && bucket_tree_rows(tree, note_row, &found) == 0 && found && !has_own_rows(tree);
+}
+
 static int run(struct context *c)
 {
-    struct mount_history v = {.cli = c->cli, .wanted = wanted};
-    int status = list_or_restore(&v, c->cli->args[0], c->json);
+    const char *path = c->cli->args[0];
+    struct mount_history v = {.cli = c->cli, .wanted = wanted, .fd = -1};
+    struct bucket_tree tree = {.top = -1};
+    uint64_t when;
+    int status;
 
+    if (wanted && bucket_tree_open(path, &tree) && means_tree(path, &tree))
+        status = cli_time(c->cli, "time", wanted, CLI_TIME_UTC | CLI_TIME_END | CLI_TIME_PAST, &when) != 0
+                     ? CLI_USAGE
+                     : bucket_rewind(c->cli, &tree, path, when, dry_run, c->json);
+    else if (dry_run)
+        status = cli_usage_error(c->cli, "--dry-run requires --restore and a directory of a versioned bucket");
+    else
+        status = list_or_restore(&v, path, c->json);
+    bucket_tree_close(&tree);
     mount_history_fini(&v);
     return status;
 }
 
 static const struct cli_option options[] = {
     {.name = "restore", .value = "WHEN", .text = "restore the version from a time or a snapshot, or with an ID", .string = &wanted},
+    OPTION_DRY_RUN(&dry_run),
     {0},
 };
 
@@ -355,10 +428,12 @@ const struct family versions_command = {
     .brief = "list and restore previous versions of a file",
     .summary = "List the previous versions of a file in snapshots, the trash and a versioned bucket, even if it has been deleted.\n"
                "--restore replaces the file atomically with one of them, and the trash or the bucket keeps the current version.\n"
-               "WHEN is the name of a snapshot, or a version ID or time as shown in the list. A time without a zone is in UTC.",
+               "WHEN is the name of a snapshot, or a version ID or time as shown in the list. A time without a zone is in UTC.\n"
+               "For a directory of a versioned bucket, root can restore every key below it to a time, by adding versions and markers.",
     .examples = "tercet versions report.odt\n"
                 "tercet versions --restore='2 hours ago' report.odt\n"
-                "tercet versions --restore='2026-12-18 14:00 +0100' report.odt",
+                "tercet versions --restore='2026-12-18 14:00 +0100' report.odt\n"
+                "tercet versions --restore='2026-12-18 14:00' --dry-run s3/vault",
     .options = options,
-    .commands = ONE_ROW(.args = "FILE", .options = "*", .needs = NEEDS_MOUNT, .changes = true, .run = run),
+    .commands = ONE_ROW(.args = "PATH", .options = "*", .needs = NEEDS_MOUNT, .changes = true, .run = run),
 };

@@ -29,8 +29,3 @@ TC_MUST_CHECK int mount_history_read(struct mount_history *m, const char *path);
 void mount_history_fini(struct mount_history *m);
 /* Returns the path of a version in its snapshot, which lasts as long as @m, or NULL if it is in none. */
 const char *mount_history_path(struct mount_history *m, const struct version_place *place);
-
-/* ---- bucket_restore.c ---- */
-
-/* Makes a copy of a bucket's version the current file @path, and creates its missing directories. Returns like mount_history_read(). */
-TC_MUST_CHECK int bucket_restore(const struct mount_history *m, const char *path, const struct version_place *version, uint64_t *ret_id);

@@ -27,12 +27,14 @@ struct trash_entry {
      * deletion and expiry, and `files` and `bytes` are the totals of a directory.
      */
     uint64_t dir, id, ino, removed, until, files, bytes;
+    uint64_t btime, superseded, version_time;
     uint64_t item; /* if `id` is 0, the ID that the entry received when its tree was dismantled; 0: not known */
     uint32_t mode;
     /* `whole`: it is a tree that is kept whole. `replaced`: it is a previous version of the file that has its name now. */
     bool whole, replaced;
     bool before_tree; /* it was deleted before the tree that holds it was deleted whole, so it is no part of that tree */
     bool in_deleted;  /* the directory that holds it is deleted too */
+    bool was_hidden;  /* a deleted directory above it was more private than the one that has its path now */
     int fd;           /* the live directory through which it was found; borrowed */
     char *path;       /* relative to the directory that was listed */
     char *by;         /* who deleted it, for people */
@@ -61,6 +63,10 @@ int trash_read_deleted(const struct trash_entry *dir, const char *name, struct t
 void trash_entry_free(struct trash_entry *e);
 void trash_entries_free(struct trash_entries *l);
 int trash_newest_first(const void *a, const void *b); /* for qsort() */
+/* Returns when the last deleted version of a bucket among @n entries of one name stopped being current, or 0. Older ones are outdated. */
+uint64_t trash_last_superseded(const struct trash_entry *entries, size_t n);
+/* Does the live directory @fd admit users whom the deleted directory @dir, or one above that, did not? */
+bool trash_would_expose(const struct trash_entry *dir, int fd);
 
 /* The entries that a path may refer to. */
 struct trash_found {

@@ -68,6 +68,7 @@ static void entries_add(struct trash_entries *l, const struct trash_item *it, in
     l->items = array_grow(l->items, l->n, sizeof *l->items);
     l->items[l->n++] = (struct trash_entry){
         .dir = it->dir, .id = it->id, .ino = it->ino, .removed = it->removed, .until = it->until, .files = it->files,
+        .btime = it->btime, .superseded = it->superseded, .version_time = it->version_time,
         .bytes = it->bytes, .mode = it->mode, .whole = it->whole, .replaced = it->replaced, .fd = fd,
         .path = tc_asprintf("%.*s%s%.*s", (int)it->path.n, it->path.n ? it->path.p : "", it->path.n ? "/" : "",
                             (int)it->name.n, it->name.p),
@@ -98,6 +99,22 @@ int trash_newest_first(const void *a, const void *b)
     if (x->removed != y->removed)
         return x->removed < y->removed ? 1 : -1;
     return (x->id < y->id) - (x->id > y->id);
+}
+
+uint64_t trash_last_superseded(const struct trash_entry *entries, size_t n)
+{
+    uint64_t last = 0;
+
+    for (size_t i = 0; i < n; i++)
+        last = MAX(last, entries[i].superseded);
+    return last;
+}
+
+bool trash_would_expose(const struct trash_entry *dir, int fd)
+{
+    struct stat st;
+
+    return dir->was_hidden || (fd >= 0 && fstat(fd, &st) == 0 && (st.st_mode & ~dir->mode & (S_IXGRP | S_IXOTH)));
 }
 
 int trash_read(int fd, struct trash_list_req req, struct trash_entries *ret)
@@ -185,8 +202,12 @@ static int descend(int fd, const char *name, struct trash_entries *level)
     uint64_t keep = next.keep;
 
     for (size_t i = 0; i < level->n; i++) {
+        const size_t first = next.n;
+
         if (S_ISDIR(level->items[i].mode) && trash_read_deleted(&level->items[i], name, &next) == -TC_E_PERM)
             next.withheld++;
+        for (size_t k = first; k < next.n; k++)
+            next.items[k].was_hidden = trash_would_expose(&level->items[i], fd);
     }
     next.keep = keep;
     trash_entries_free(level);

@@ -1,0 +1,399 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tercet versions DIR --restore=TIME: gives every key below a directory of a versioned bucket the content that it had at that time
+ * (PROTOCOL 20.6). It only adds versions and delete markers, so a second run with a later time undoes it.
+ *
+ *   read all rows ──► search the trash ──► walk the tree and delete the keys that did not exist ──► restore the keys that differ
+ *
+ * A key whose content at that time is not in the history is left as it is, and reported. The command then fails.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/files/bucket.h"
+#include "cli/files/trash.h"
+#include "cli/files/tree_walk.h"
+#include "cli/progress.h"
+#include "namespace/version_id.h"
+#include "namespace/versions.h"
+
+#define NOT_A_VERSION "was changed on a mount since then, and the bucket has no version of that time; see tercet versions"
+
+/* What a key held at the time. */
+enum past { PAST_NOTHING, PAST_VERSION, PAST_DELETED_VERSION, PAST_MOUNT_FILE };
+
+struct key {
+    const char *name;
+    enum past past;
+    bool decided;             /* No older row matters. */
+    bool is_current;          /* The newest row has the content of that time ... */
+    bool is_in_place;         /* ... and is the file at the path. */
+    uint64_t id;              /* of the version of that time */
+    uint64_t ino, size;       /* of the newest row; 0 for a marker */
+    uint64_t copy_from;       /* its absent_from, if it is the unchanged result of a restore */
+};
+
+struct rewind {
+    const struct cli *cli;
+    struct bucket_tree *tree;
+    uint64_t when;
+    bool dry_run;
+    struct key *keys; /* in ascending order */
+    size_t n_keys;
+    struct tree_walk walk;
+    uint64_t restored, deleted, unchanged, closed;
+    json_t *problems, *changes; /* NULL without --json */
+    uint64_t n_problems;
+};
+
+/* ---- reports ---- */
+
+static void problem(struct rewind *w, enum failure code, const char *key, const char *reason)
+{
+    char *path = tc_asprintf("%s/%s", w->tree->path, key);
+
+    (void)cli_fail(w->cli, code, "%s: %s", cli_quote(path), reason);
+    json_array_append_new(w->problems, json_pack("{s:o, s:o}", "path", json_name(path), "reason", json_name(reason)));
+    w->n_problems++;
+    free(path);
+}
+
+static void failed(struct rewind *w, const char *key, const char *what, int r)
+{
+    enum failure code = failure_of(r == 1 ? errno : r);
+    const char *refusal = bucket_restore_refusal(r, &code);
+    char *reason = tc_asprintf("%s: %s", what, refusal ? refusal : mount_strerror(r));
+
+    problem(w, code, key, reason);
+    free(reason);
+}
+
+static void changed(struct rewind *w, const char *key, uint64_t *counter)
+{
+    const char *action = counter == &w->deleted ? "delete" : "restore";
+    char *path = tc_asprintf("%s/%s", w->tree->path, key);
+
+    ++*counter;
+    if (!w->dry_run)
+        progress_show("%" PRIu64 " restored, %" PRIu64 " deleted", w->restored, w->deleted);
+    else if (w->changes)
+        json_array_append_new(w->changes, json_pack("{s:s, s:o}", "action", action, "path", json_name(path)));
+    else
+        printf("%-8s %s\n", action, cli_quote(path));
+    free(path);
+}
+
+/* ---- the history ---- */
+
+static struct key *key_of_row(struct rewind *w, const struct version_item *row)
+{
+    const struct attr *a = &row->attr;
+    const char *last = w->n_keys ? w->keys[w->n_keys - 1].name : NULL;
+
+    if (!last || strlen(last) != row->key.n || memcmp(last, row->key.p, row->key.n) != 0) {
+        w->keys = array_grow(w->keys, w->n_keys, sizeof(*w->keys));
+        w->keys[w->n_keys++] = (struct key){.name = pool_copy(&w->walk.pool, row->key.p, row->key.n), .ino = a->ino, .size = a->size,
+                                            .copy_from = !a->named && a->btime == a->absent_to ? a->absent_from : 0};
+    }
+    return &w->keys[w->n_keys - 1];
+}
+
+/* A restore's copy has been absent since its original was, so a repeated run recognizes it. */
+static bool row_visit(void *arg, const struct version_item *row)
+{
+    struct rewind *w = arg;
+    struct key *k = key_of_row(w, row);
+    const struct file_version version = version_in_bucket(row);
+
+    if (k->decided)
+        return true;
+    if (version_was_current(&version, w->when)) {
+        k->past = row->has_attr ? PAST_VERSION : PAST_NOTHING;
+        k->id = row->id;
+        k->is_current = row->has_attr && (k->ino == row->attr.ino || (k->copy_from && k->size == row->attr.size &&
+                                          k->copy_from == (version.absent_from ? version.absent_from : row->superseded)));
+    } else if (version.since <= w->when || (row->gap_from && row->gap_from <= w->when)) {
+        k->past = PAST_DELETED_VERSION;
+    } else if (row->has_attr && version_id_is_alias(row->id) && MAX(row->attr.btime, row->attr.named) <= w->when) {
+        k->past = PAST_MOUNT_FILE;
+    }
+    k->decided = version.since <= w->when || k->past != PAST_NOTHING;
+    return true;
+}
+
+static size_t key_position(const struct rewind *w, const char *name)
+{
+    return LOWER_BOUND(i, (uint32_t)w->n_keys, strcmp(w->keys[i].name, name) < 0);
+}
+
+/* ---- the trash ---- */
+
+/* A deleted version whose directories are gone has them in its name (PROTOCOL 20.2). */
+static char *key_in_trash(const char *dir, const struct trash_entry *e)
+{
+    char *key = tc_asprintf("%s%s%s", dir, e->path, S_ISDIR(e->mode) ? "/" : "");
+
+    for (char *at = key; e->superseded && (at = strstr(at, "%2F")); at++) {
+        *at = '/';
+        memmove(at + 1, at + 3, strlen(at + 3) + 1);
+    }
+    return key;
+}
+
+static bool starts_with(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+/* Reports the files that existed at the time and are now only in the trash. The length of a key limits the depth. */
+static void trash_search(struct rewind *w, const char *dir, const struct trash_entries *l)
+{
+    for (const struct trash_entry *e = l->items; e < l->items + l->n; e++) {
+        const bool existed = e->superseded ? e->version_time <= w->when && w->when < e->superseded
+                                           : e->btime <= w->when && w->when < e->removed;
+        char *key = key_in_trash(dir, e);
+
+        if (S_ISDIR(e->mode) && e->removed > w->when && strlen(key) <= VERSION_KEY_MAX &&
+            (starts_with(key, w->tree->prefix) || starts_with(w->tree->prefix, key))) {
+            struct trash_entries inside = {0};
+            const int r = trash_read_deleted(e, NULL, &inside);
+
+            if (r)
+                failed(w, key, "cannot list the deleted directory", r);
+            trash_search(w, key, &inside);
+            trash_entries_free(&inside);
+        } else if (!S_ISDIR(e->mode) && existed && starts_with(key, w->tree->prefix)) {
+            char *reason = tc_asprintf("its content of that time is only in the trash; see tercet trash restore --id=%" PRIu64, e->id);
+
+            problem(w, FAIL_INCOMPLETE, key, reason);
+            free(reason);
+        }
+        free(key);
+    }
+}
+
+/* ---- the present tree ---- */
+
+/* Returns 1 if @name got its name before @time, 0 if not, and -1 if that is unknown. It must have no row. */
+static int was_named_before(int dir, const char *name, uint64_t time)
+{
+    int fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    const int r = fd >= 0 && ioctl(fd, TERCET_IOC_VERSION_ID, &time) == 0 ? time == VERSION_NULL : -1;
+
+    close_fd(&fd);
+    return r;
+}
+
+/* A file without a row gets one first, so that the bucket keeps it. One with hard links cannot, and goes to the trash. */
+static void file_delete(struct rewind *w, int dir, const char *name, const char *key, bool has_row)
+{
+    int r = has_row || w->dry_run ? 0 : bucket_keep(dir, name);
+
+    if ((r == 0 || r == -TC_E_MLINK) && !w->dry_run)
+        r = unlinkat(dir, name, 0) < 0 && errno != ENOENT;
+    if (r == 0)
+        changed(w, key, &w->deleted);
+    else if (r == -TC_E_VERSION)
+        problem(w, FAIL_TOO_OLD, key, "was not deleted, because it cannot become a version before tercet meta upgrade");
+    else
+        failed(w, key, "was not deleted", r);
+}
+
+/* For what has no row, at a key whose history has nothing for that time. A file from before versioning gets a row before it changes. */
+static void mount_file_visit(struct rewind *w, int dir, const char *name, const char *key, const struct stat *st)
+{
+    if ((uint64_t)st->st_ctim.tv_sec * NS_PER_S + (uint64_t)st->st_ctim.tv_nsec <= w->when ||
+        (S_ISREG(st->st_mode) && st->st_nlink == 1 && was_named_before(dir, name, w->tree->versioned_since) == 1))
+        w->unchanged++;
+    else if (S_ISREG(st->st_mode) && was_named_before(dir, name, w->when + 1) == 0)
+        file_delete(w, dir, name, key, false);
+    else
+        problem(w, FAIL_INCOMPLETE, key, NOT_A_VERSION);
+}
+
+static void file_visit(struct rewind *w, int dir, const char *name, const char *key)
+{
+    const size_t at = key_position(w, key);
+    struct key *k = at < w->n_keys && strcmp(w->keys[at].name, key) == 0 ? &w->keys[at] : NULL;
+    struct stat st;
+
+    if (fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) < 0) {
+        if (errno != ENOENT)
+            failed(w, key, "cannot read its attributes", 1);
+    } else if (k && k->past != PAST_NOTHING) {
+        k->is_in_place = k->is_current && k->ino == st.st_ino;
+    } else if (k && k->ino == st.st_ino) {
+        file_delete(w, dir, name, key, true);
+    } else {
+        mount_file_visit(w, dir, name, key, &st);
+    }
+}
+
+static bool is_needed(const struct rewind *w, const char *prefix)
+{
+    size_t at = key_position(w, prefix);
+
+    while (at < w->n_keys && starts_with(w->keys[at].name, prefix) && w->keys[at].past != PAST_VERSION)
+        at++;
+    return at < w->n_keys && starts_with(w->keys[at].name, prefix);
+}
+
+/* The key of @name in the current directory, or the prefix of that directory if @name is "". */
+static char *key_here(const struct rewind *w, const char *name)
+{
+    char *path = walk_path(&w->walk, name), *key = tc_asprintf("%s%s", w->tree->prefix, path + strlen("./"));
+
+    free(path);
+    return key;
+}
+
+/* A directory that was created later goes if it is empty by now, because it may have the name of a key. */
+static void dir_leave(struct rewind *w)
+{
+    const struct walk_level left = *walk_here(&w->walk);
+    char *prefix = key_here(w, "");
+    const bool goes = !w->dry_run && !is_needed(w, prefix) && was_named_before(left.fd[LIVE], ".", w->when + 1) == 0;
+    const int r = walk_leave(&w->walk);
+
+    if (r < 0)
+        problem(w, FAIL_AGAIN, prefix, "was moved during the restore; try again");
+    else if (goes && w->walk.depth)
+        (void)unlinkat(walk_here(&w->walk)->fd[LIVE], left.name, AT_REMOVEDIR);
+    free(prefix);
+}
+
+/* It takes @fd, which is a descriptor or -errno. */
+static void dir_enter(struct rewind *w, const char *name, const char *key, int fd, uint64_t ino)
+{
+    const int r = fd < 0 ? fd : walk_enter(&w->walk, name, -1, fd, walk_note(&w->walk, ino, name));
+
+    errno = -r;
+    if (r < 0 && r != -ENOENT && r != -ENOTDIR)
+        failed(w, key, "cannot list the directory", 1);
+}
+
+static void tree_visit(struct rewind *w)
+{
+    struct stat st = {0};
+    int top = walk_open(w->tree->top, *w->tree->prefix ? w->tree->prefix : ".", &st);
+    struct walk_entry e;
+
+    w->walk.top[LIVE] = top;
+    dir_enter(w, ".", w->tree->prefix, top < 0 ? top : dup(top), st.st_ino);
+    while (w->walk.depth) {
+        const int dir = walk_here(&w->walk)->fd[LIVE];
+        char *key;
+
+        if (!walk_next(&w->walk, &e)) {
+            dir_leave(w);
+            continue;
+        }
+        key = key_here(w, e.name);
+        if (e.is_dir) {
+            const int fd = walk_open(dir, e.name, &st);
+
+            dir_enter(w, e.name, key, fd, st.st_ino);
+        } else {
+            file_visit(w, dir, e.name, key);
+        }
+        free(key);
+    }
+    if (top >= 0)
+        (void)close(top);
+}
+
+/* ---- restoring ---- */
+
+static void keys_restore(struct rewind *w)
+{
+    struct bucket_restore b = {.top = w->tree->top, .from = w->tree->top, .time = w->when};
+
+    for (const struct key *k = w->keys; k < w->keys + w->n_keys; k++) {
+        int r = 0;
+
+        if (k->past == PAST_DELETED_VERSION)
+            problem(w, FAIL_INCOMPLETE, k->name, "the version or delete marker of that time has been deleted; see tercet versions");
+        else if (k->past == PAST_MOUNT_FILE)
+            problem(w, FAIL_INCOMPLETE, k->name, NOT_A_VERSION);
+        w->unchanged += k->is_in_place;
+        if (k->past != PAST_VERSION || k->is_in_place)
+            continue;
+        b.key = b.rest = k->name;
+        b.id = k->id;
+        if (!w->dry_run)
+            r = bucket_restore(&b);
+        if (r)
+            failed(w, k->name, "was not restored", r);
+        else
+            changed(w, k->name, &w->restored);
+        w->closed += r == 0 && b.res.closed;
+    }
+    bucket_restore_fini(&b);
+}
+
+static void outcome_print(struct rewind *w, const char *path)
+{
+    char at[32];
+
+    progress_end();
+    if (w->problems) {
+        json_t *o = json_pack("{s:f, s:b, s:I, s:I, s:I, s:I, s:O}", "time", (double)w->when / 1e9, "complete", !w->n_problems, "restored",
+                              (json_int_t)w->restored, "deleted", (json_int_t)w->deleted, "unchanged", (json_int_t)w->unchanged,
+                              "restricted", (json_int_t)w->closed, "problems", w->problems);
+
+        if (w->dry_run)
+            json_object_set(o, "changes", w->changes);
+        json_print_line(o);
+    } else {
+        printf("%s %s to %s: %" PRIu64 " restored, %" PRIu64 " deleted, %" PRIu64 " unchanged%s\n",
+               w->dry_run ? (w->n_problems ? "Would only partly restore" : "Would restore")
+                          : (w->n_problems ? "Only partly restored" : "Restored"),
+               cli_quote(path), format_time(w->when, at), w->restored, w->deleted, w->unchanged,
+               !w->dry_run && w->restored + w->deleted ? "; the bucket keeps what was replaced or deleted" : "");
+    }
+    if (w->closed)
+        cli_note(w->cli, "%" PRIu64 " restored file%s got a stricter mode or ACL, to stay as private as before", w->closed,
+                 plural(w->closed));
+}
+
+static int rewind_run(struct rewind *w, const char *path)
+{
+    struct trash_entries deleted = {0};
+    int r = bucket_tree_rows(w->tree, row_visit, w);
+    char at[32];
+
+    if (r)
+        return mount_report_error(w->cli, "restoring a versioned tree", w->tree->path, r);
+    if (w->when < w->tree->versioned_since)
+        return cli_fail(w->cli, FAIL_NOT_FOUND, "%s: versioning was enabled only at %s; see tercet snapshot list for earlier times",
+                        cli_quote(path), format_time(w->tree->versioned_since, at));
+    r = trash_read(w->tree->top, (struct trash_list_req){.since = w->when}, &deleted);
+    if (r == 0)
+        trash_search(w, "", &deleted);
+    trash_entries_free(&deleted);
+    if (r)
+        return mount_report_error(w->cli, "the trash", w->tree->path, r);
+    tree_visit(w);
+    keys_restore(w);
+    outcome_print(w, path);
+    return w->n_problems ? CLI_FAILED : 0;
+}
+
+int bucket_rewind(const struct cli *cli, struct bucket_tree *tree, const char *path, uint64_t when, bool dry_run, bool json)
+{
+    struct rewind w = {.cli = cli, .tree = tree, .when = when, .dry_run = dry_run, .walk = {.top = {-1, -1}, .pool.limit = SIZE_MAX},
+                       .problems = json ? json_array() : NULL, .changes = json ? json_array() : NULL};
+    const int status = geteuid() == 0 ? rewind_run(&w, path)
+                                      : cli_fail(cli, FAIL_PERMISSION, "%s: only root can restore a whole versioned tree; you can "
+                                                 "restore your own files one by one", cli_quote(path));
+
+    walk_fini(&w.walk);
+    free(w.keys);
+    json_decref(w.problems);
+    json_decref(w.changes);
+    return status;
+}
