@@ -82,6 +82,8 @@ static void print_json(const struct trash_entries *l, const char *dir)
             json_object_set_new(one, "by_uid", json_integer(it->uid));
         if (S_ISDIR(it->mode))
             json_object_set_new(one, "files", json_integer((json_int_t)it->files));
+        if (it->superseded)
+            json_object_set_new(one, "superseded", json_real((double)it->superseded / 1e9));
         json_array_append_new(list, one);
     }
     json_print(json_pack("{s:o, s:I, s:o}", "directory", json_name(dir), "keep_seconds", (json_int_t)l->keep, "removed", list));
@@ -102,6 +104,8 @@ static void print_lines(const struct trash_entries *l)
                !*it->by ? "-" : cli_printable(it->by), cli_quote(it->path));
         if (S_ISDIR(it->mode))
             printf("/ (%" PRIu64 " %s)", it->files, it->files == 1 ? "file" : "files");
+        if (it->superseded)
+            printf(" (previous version of %s)", format_time(it->version_time, at));
         putchar('\n');
     }
 }

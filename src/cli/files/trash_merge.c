@@ -7,7 +7,8 @@
  * restored, where it brings back what they left (below feature level 18, or from an earlier directory of the same path), and counts what
  * came back and what stays.
  *
- * Entries that were deleted before --since stay in the trash, and so does an SQLite journal that its database has outlived. A deleted
+ * Entries that were deleted before --since stay in the trash. So do an SQLite journal that its database has outlived, an entry of which a
+ * bucket has had a later version, and the content of a deleted directory that was more private than the one that has its name. A deleted
  * directory whose content has been merged completely is dropped from the trash. Whatever cannot be restored is reported, and the walk
  * continues.
  */
@@ -78,7 +79,8 @@ static void failed(struct merge *m, const char *name, const char *what, int r)
 static int restore(struct trash *t, const struct trash_entry *e, int fd, const char *name, const char *path, struct trash_report *report)
 {
     struct trash_req req = {.has_ctx = true, .op = TRASH_RESTORE, .dir = e->dir, .id = e->id ? e->id : e->item, .name = wire_str_of(name),
-                            .since = t->since, .entry = wire_str_of(e->id || e->item ? "" : e->path)};
+                            .since = t->since, .entry = wire_str_of(e->id || e->item ? "" : e->path),
+                            .if_latest = !t->id || t->id != e->id};
     struct trash_res res;
     int r;
 
@@ -88,6 +90,10 @@ static int restore(struct trash *t, const struct trash_entry *e, int fd, const c
         if (r == 0 && res.quotas_lost)
             trash_missing(t, report, FAIL_LIMIT, path,
                           "a directory in it lost its quota, because the cluster has the maximum number of quotas");
+        if (r == 0 && res.protections_lost)
+            trash_missing(t, report, FAIL_INCOMPLETE, path, "%" PRIu64 " %s no longer versioned or write-once, because such directories "
+                          "cannot be nested, or there are too many; set the versioning or the lock again", res.protections_lost,
+                          res.protections_lost == 1 ? "directory is" : "directories are");
     } while (r == 0 && res.more);
     if (r)
         return r;
@@ -251,6 +257,11 @@ static bool name_restore(struct merge *m, struct group *g, const struct trash_en
         g->counted = m->report->whole;
         return S_ISDIR(e->mode);
     }
+    if (r == -TC_E_CHANGED) {
+        m->report->older++;
+        m->report->left += e->in_deleted;
+        return false;
+    }
     if (r != -TC_E_EXIST || fstatat(m->fd, e->path, &st, AT_SYMLINK_NOFOLLOW) < 0) {
         failed(m, e->path, "not restored", r);
         return false;
@@ -268,11 +279,12 @@ static bool name_restore(struct merge *m, struct group *g, const struct trash_en
 
 static void group_restore(struct merge *m, struct group *g)
 {
+    const uint64_t outdated = trash_last_superseded(g->first, g->n);
     bool tried = false, is_dir = false;
 
     for (size_t i = 0; i < g->n; i++) {
         struct trash_entry e = g->first[i];
-        bool wanted = is_wanted(m, &e), newest = wanted && !tried;
+        bool wanted = is_wanted(m, &e) && !e.superseded && e.removed >= outdated, newest = wanted && !tried;
 
         if (newest)
             is_dir = name_restore(m, g, &e);
@@ -337,6 +349,11 @@ static void read_entries(struct merge *m, const struct trash_entry *sources, siz
         m->entries.withheld = 0;
     }
     for (size_t i = 0; i < n; i++) {
+        if (sources[i].files && trash_would_expose(&sources[i], m->fd)) {
+            trash_missing(m->t, m->report, FAIL_REFUSED, m->path, "a deleted directory of this name (mode %04o) was more private and was "
+                          "not merged into it; restrict this one with chmod, or use --to=PLACE", (unsigned)sources[i].mode & 07777);
+            continue;
+        }
         r = trash_read_deleted(&sources[i], NULL, &m->entries);
         if (r)
             failed(m, "", "the deleted directory of this name was not merged into it", r);
@@ -347,15 +364,16 @@ static void read_entries(struct merge *m, const struct trash_entry *sources, siz
 }
 
 /* Deleted directories that have been merged completely hold nothing any more. If one cannot be dropped, it expires. */
-static void sources_drop(const struct trash_entry *sources, size_t n)
+static void sources_drop(const struct merge *m, const struct trash_entry *sources, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
         uint64_t pair[] = {sources[i].dir, sources[i].id};
         struct trash_req req = {.op = TRASH_DROP, .drop = {pair, ARRAY_SIZE(pair)}};
         struct trash_res res;
 
-        if (sources[i].id)
-            (void)trash_ask_change(sources[i].fd, &req, &res);
+        if (sources[i].id && trash_ask_change(sources[i].fd, &req, &res) == 0 && res.protections_lost)
+            cli_note(m->t->cli, "%s keeps its present settings, but the deleted directory of that name was versioned or write-once; "
+                     "see tercet lock show", cli_quote(m->path));
     }
 }
 
@@ -369,7 +387,7 @@ static void merge_dir(struct merge *m, const struct trash_entry *sources, size_t
         group_restore(m, &m->groups[i]);
     visit_all(m);
     if (m->report->left == left && m->report->newest) /* older servers cannot list all that a deleted directory holds */
-        sources_drop(sources, n);
+        sources_drop(m, sources, n);
     else
         m->report->left += n;
     free(m->groups);

@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/files/bucket.h"
 #include "cli/files/trash.h"
 #include "cli/progress.h"
 
@@ -27,15 +28,17 @@ struct restoring {
 };
 
 #define REFUSE(r, code, ...) trash_missing((r)->t, &(r)->report, (code), (r)->path, __VA_ARGS__)
+#define OUTDATED "the trash has only earlier versions of it; see tercet versions, or choose one with --id"
 
 static void entry_choose(struct restoring *r)
 {
     const struct trash_entries *l = &r->found.entries;
+    const uint64_t outdated = trash_last_superseded(l->items, l->n);
 
     for (size_t i = 0; i < l->n; i++) {
         const struct trash_entry *e = &l->items[i];
 
-        if (e->removed < r->t->since || (r->t->id && e->id != r->t->id))
+        if (e->removed < r->t->since || (r->t->id ? e->id != r->t->id : e->superseded || e->removed < outdated))
             continue;
         /* The entries are sorted by time, but after a reset of the cluster time only their IDs show which is the newest. */
         if (!r->entry || (e->dir == r->entry->dir && r->entry->id && e->id > r->entry->id))
@@ -51,6 +54,8 @@ static void not_found(struct restoring *r)
 
     if (l->withheld)
         REFUSE(r, FAIL_PERMISSION, "it belongs to another user, who can restore it, as can the owner of the directory and root");
+    else if (!r->t->id && trash_last_superseded(l->items, l->n))
+        REFUSE(r, FAIL_NOT_FOUND, OUTDATED);
     else if (l->keep == 0 && l->n == 0)
         REFUSE(r, FAIL_NOT_FOUND, "not in the trash, which is disabled for that directory; see tercet trash keep");
     else
@@ -106,6 +111,8 @@ static bool restore_entry(struct restoring *r)
         status = trash_restore_entry(r->t, r->entry, fd, name, as, &r->report);
         if (status == -TC_E_EXIST)
             REFUSE(r, FAIL_EXISTS, "a file with that name already exists; use --to=PLACE to restore it elsewhere");
+        else if (status == -TC_E_CHANGED)
+            REFUSE(r, FAIL_NOT_FOUND, OUTDATED);
         else if (status == -TC_E_NOENT && r->entry->id)
             REFUSE(r, FAIL_NOT_FOUND, "it is not in the trash any more");
         else if (status == -TC_E_NOENT)
@@ -170,15 +177,61 @@ static void print_outcome(const struct restoring *r, bool is_dir)
                report->journals, report->journals == 1 ? "file remains" : "files remain");
 }
 
-static void note_versions(const struct restoring *r)
-{
-    int dir = open(r->found.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+/* ---- versioned buckets ---- */
 
-    if (mount_is_versioned(dir < 0 && r->found.n_fds ? r->found.fds[r->found.n_fds - 1] : dir))
+/* The keys that were deleted within the time that a restore covers, and that have no file. */
+struct deleted_keys {
+    int top;
+    uint64_t from;
+    uint64_t n, first; /* their number, and the earliest deletion */
+};
+
+static bool count_deleted(void *arg, const struct version_item *row)
+{
+    struct deleted_keys *d = arg;
+    const bool hides = !row->has_attr && !row->superseded && !row->oldest && row->time >= d->from;
+    char *key = hides ? tc_asprintf("%.*s", (int)row->key.n, row->key.p) : NULL;
+    struct stat st;
+
+    if (key && fstatat(d->top, key, &st, AT_SYMLINK_NOFOLLOW) < 0) {
+        d->n++;
+        d->first = MIN(d->first, row->time);
+    }
+    free(key);
+    return true;
+}
+
+/* A bucket keeps its deleted objects as versions, so restoring the directory @fd from the trash has not brought those back. */
+static void report_deleted_keys(struct restoring *r, int fd, struct bucket_tree *tree)
+{
+    struct deleted_keys d = {.top = tree->top, .from = r->t->since, .first = UINT64_MAX};
+    char at[32];
+
+    if (geteuid() != 0 || bucket_tree_rows(tree, count_deleted, &d) != 0) {
+        if (bucket_has_rows(fd))
+            REFUSE(r, FAIL_INCOMPLETE, "objects that were deleted from a versioned bucket are not in the trash, and may still be missing; "
+                   "restore them with tercet versions");
+    } else if (d.n) {
+        REFUSE(r, FAIL_INCOMPLETE, "%" PRIu64 " object%s deleted since %s %s kept as versions and not in the trash; restore the directory "
+               "with tercet versions --restore=TIME", d.n, plural(d.n), format_time(d.first, at), d.n == 1 ? "is" : "are");
+    }
+}
+
+static void check_bucket(struct restoring *r, bool restored_dir)
+{
+    struct bucket_tree tree;
+    int fd = restored_dir ? open(r->found.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+
+    if (bucket_tree_open(r->found.path, &tree) && restored_dir)
+        report_deleted_keys(r, fd < 0 ? tree.top : fd, &tree);
+    else if (tree.top >= 0 && r->report.missing)
         cli_note(r->t->cli, "%s is in a versioned bucket, whose deleted objects are not in the trash; restore those with tercet versions",
                  cli_quote(r->path));
-    close_fd(&dir);
+    bucket_tree_close(&tree);
+    close_fd(&fd);
 }
+
+/* ---- the command ---- */
 
 static void restore_path(struct restoring *r)
 {
@@ -198,16 +251,18 @@ static void restore_path(struct restoring *r)
         not_found(r);
     else if (r->found.missing > 1 && !t->to)
         parent_is_gone(r);
+    else if (r->entry->was_hidden && !t->to)
+        REFUSE(r, FAIL_REFUSED, "it was in a more private directory than the one that has that path now; restrict that with chmod, or "
+               "use --to=PLACE");
     else
         restored = restore_entry(r);
     if (restored && !merges && r->report.uncounted) {
         r->report.files = MAX(r->report.files, r->entry->files);
         r->report.bytes = MAX(r->report.bytes, r->entry->bytes);
     }
+    check_bucket(r, restored && (merges || S_ISDIR(r->entry->mode)));
     if (restored && !t->json)
         print_outcome(r, merges || S_ISDIR(r->entry->mode));
-    if (merges || !r->entry || S_ISDIR(r->entry->mode))
-        note_versions(r);
 }
 
 int trash_restore_paths(struct trash *t, int n, char **paths)

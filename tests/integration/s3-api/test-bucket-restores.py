@@ -1,0 +1,306 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that a restore in a versioned bucket gives what the key held, as private as it was, and that no way in avoids its protection."""
+import json
+import os
+import shutil
+import stat
+import time
+
+import suite
+from callers import tercet
+from cluster import Cluster, need_fuse, need_root, read, wait_until, write
+from gateway import Gateway
+from s3 import Client, S3Gateway, make_key
+from s3_versions import list_versions, mark_deleted, on_version, set_versioning, upload
+
+suite.declare('ram')
+
+MODE = 'x-amz-object-lock-mode'
+DEFAULT = ('<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention><Mode>GOVERNANCE</Mode>'
+           '<Days>30</Days></DefaultRetention></Rule></ObjectLockConfiguration>')
+
+
+def moment():
+    """Returns a time after every earlier change and before every later one. A time on the command line stands for its whole second."""
+    second = int(time.time() + 0.1)
+    wait_until('that second has passed', lambda: time.time() > second + 1.1)
+    return time.strftime('%Y-%m-%d %H:%M:%S UTC', time.gmtime(second))
+
+
+def tree(top):
+    return {os.path.relpath(os.path.join(d, name), top): read(os.path.join(d, name)) for d, _, names in os.walk(top) for name in names}
+
+
+def mode(path):
+    return stat.S_IMODE(os.stat(path).st_mode)
+
+
+def refused(words, *arguments):
+    said = tercet(*arguments, status=1)
+    assert words in said, said
+
+
+def trash_id(path):
+    return '--id=%d' % json.loads(tercet('trash', 'list', '--json', path))['removed'][0]['id']
+
+
+class Site:
+    def __init__(self, c):
+        key = make_key(c, 'writer', '--role=write', '--directory=/s3')
+        self.keys = {name: make_key(c, name, '--role=write', *options) for name, options in
+                     (('inner', ['--directory=/s3/ways']), ('outer', []))}
+        self.c, self.gateway = c, S3Gateway(c, '--s3-public-dir=/s3').start_serving(key)
+        self.s3 = Client(self.gateway, key)
+        self.files = Gateway(c)
+        self.files.start_healthy()
+        self.root = c.mount().path
+        self.top = self.root + '/s3'
+
+    def bucket(self, name, locked=False, **headers):
+        self.s3.request('PUT', '/' + name, **headers).expect()
+        set_versioning(self.s3, name).expect()
+        if locked:
+            self.s3.request('PUT', '/' + name, DEFAULT.encode(), {'object-lock': ''}).expect()
+        return f'{self.top}/{name}'
+
+    def drop(self, path, version):
+        on_version(self.s3, 'DELETE', path, version).expect(204)
+
+    def is_public(self, path):
+        return self.s3.send('GET', path).status == 200
+
+    def contents(self, bucket, key):
+        """Of all versions of the key, newest first, with their lock modes."""
+        found = [on_version(self.s3, 'GET', f'/{bucket}/{key}', v.id).expect() for v in list_versions(self.s3, bucket, prefix=key)
+                 if v.key == key and v.kind == 'Version']
+        return [(r.body, r.headers.get(MODE)) for r in found]
+
+
+@suite.case
+def deleted_versions(s):
+    d = s.bucket('dumps')
+    path, versions, times = d + '/a/db', [], []
+    for night in range(3):
+        versions.append(upload(s.s3, '/dumps/a/db', b'%d' % night))
+        times.append(moment())
+    s.drop('/dumps/a/db', versions[0])
+    tercet('versions', path, '--restore=' + times[1])
+    assert read(path) == '1'
+    s.drop('/dumps/a/db', versions[1])
+    tercet('trash', 'empty', d, trash_id(path))
+    refused('has been deleted', 'versions', path, '--restore=' + times[1])
+    os.unlink(path)
+    refused('only earlier versions', 'trash', 'restore', path)
+    refused('nothing to restore', 'trash', 'restore', d)
+    os.rmdir(d + '/a')
+    refused('kept as versions', 'trash', 'restore', d + '/a')
+    assert os.listdir(d + '/a') == []
+    tercet('versions', path, '--restore=' + times[0])
+    assert read(path) == '0'
+
+    os.mkdir(d + '/b')
+    write(d + '/b/key', 'from a mount')
+    os.unlink(d + '/b/key')
+    upload(s.s3, '/dumps/b/key', b'later')
+    os.unlink(d + '/b/key')
+    refused('only earlier versions', 'trash', 'restore', d + '/b/key')
+    os.rmdir(d + '/b')
+    refused('kept as versions', 'trash', 'restore', d + '/b')
+    assert os.listdir(d + '/b') == []
+    tercet('trash', 'restore', d + '/b/key', trash_id(d + '/b/key'))
+    assert read(d + '/b/key') == 'from a mount'
+    print('ok: a deleted version is never passed off as a later one')
+
+
+@suite.case
+def every_way_in(s):
+    d = s.bucket('ways', locked=True)
+    os.mkdir(d + '/host')
+    inner, outer = (Client(s.gateway, s.keys[name]) for name in ('inner', 'outer'))
+    below = Gateway(s.c, '--root=/s3/ways/host')
+    below.start_healthy()
+
+    def by_http(method, key, body):
+        assert s.files.ask('PUT', '/files/source', body) in (201, 204)
+        return s.files.ask(method, '/files/source', Destination='/files/s3/ways/host/' + key)
+
+    ways = {'inner': lambda key, body: inner.put('/host/' + key, body),
+            'outer': lambda key, body: outer.put('/s3/ways/host/' + key, body),
+            'put': lambda key, body: s.files.ask('PUT', '/files/s3/ways/host/' + key, body),
+            'below': lambda key, body: below.ask('PUT', '/files/' + key, body),
+            'copy': lambda key, body: by_http('COPY', key, body),
+            'move': lambda key, body: by_http('MOVE', key, body)}
+    for key, put in ways.items():
+        write(f'{d}/host/{key}', 'mount')
+        put(key, b'first')
+        put(key, b'second')
+        inner.delete('/host/' + key)
+        found = s.contents('ways', 'host/' + key)
+        assert found == [(b'second', 'GOVERNANCE'), (b'first', 'GOVERNANCE'), (b'mount', None)], (key, found)
+    write(d + '/host/deleted', 'mount')
+    assert below.ask('DELETE', '/files/deleted') == 204 and s.contents('ways', 'host/deleted') == [(b'mount', None)]
+    os.symlink('nowhere', d + '/host/link')
+    assert by_http('MOVE', 'link', b'file') == 204 and s.contents('ways', 'host/link') == [(b'file', 'GOVERNANCE')]
+    print('ok: every upload becomes a locked version')
+
+
+@suite.case
+def refused_deletions(s):
+    uploaded, written, records = s.bucket('uploaded'), s.bucket('written'), s.root + '/archive/records'
+    os.makedirs(records)
+    tercet('lock', 'set', records, '--keep=1d')
+    for n in range(20):
+        upload(s.s3, f'/uploaded/{n % 4}/{n}', b'data')
+        write(f'{written}/{n}', 'data')
+        write(f'{records}/{n}', 'data')
+    tercet('lock', records + '/7')
+    os.mkdir(s.root + '/source')
+    before = [tree(d) for d in (uploaded, written, records)]
+    for path, status in (('s3/uploaded', 409), ('s3/written', 409), ('s3', 409), ('archive', 403), ('archive/records', 403)):
+        assert s.files.ask('DELETE', f'/files/{path}?recursive') == status, path
+        assert s.files.ask('MOVE', '/files/source', Destination='/files/' + path, Overwrite='T') == status, path
+        assert [tree(d) for d in (uploaded, written, records)] == before, path
+    assert s.files.ask('DELETE', '/files/s3/uploaded/0?recursive') == 204
+    assert s.contents('uploaded', '0/4') == [(b'data', None)]
+    print('ok: a refused deletion deletes nothing')
+
+
+@suite.case
+def private_directories(s):
+    d = s.bucket('site', x_amz_acl='public-read')
+
+    def delete(name, closed=True):
+        version = upload(s.s3, f'/site/{name}/sub/file', b'secret')
+        os.chmod(f'{d}/{name}', 0o700 if closed else 0o755)
+        assert s.is_public(f'/site/{name}/sub/file') != closed
+        shutil.rmtree(f'{d}/{name}')
+        return version, list_versions(s.s3, 'site', prefix=name + '/')[0].id
+
+    for name, closed in (('open', False), ('marker', True)):
+        s.drop(f'/site/{name}/sub/file', delete(name, closed)[1])
+        assert s.is_public(f'/site/{name}/sub/file') != closed and mode(f'{d}/{name}/sub/file') == (0o600 if closed else 0o644)
+
+    version, _ = delete('known')
+    tercet('versions', d + '/known/sub/file', '--restore=' + version)
+    assert (mode(d + '/known'), mode(d + '/known/sub/file')) == (0o700, 0o644)
+
+    version, _ = delete('forgotten')
+    tercet('trash', 'empty', d)
+    assert 'stricter mode' in tercet('versions', d + '/forgotten/sub/file', '--restore=' + version)
+
+    s.drop('/site/expired/sub/file', delete('expired')[0])
+    entry, = (e for e in json.loads(tercet('trash', 'list', '--json', d))['removed'] if 'superseded' in e)
+    tercet('trash', 'restore', f'{d}/{entry["path"]}', f'--id={entry["id"]}')
+    assert [key for key in s.s3.keys('site') if s.is_public('/site/' + key.replace('%', '%25'))] == ['open/sub/file']
+
+    home = s.root + '/home'
+    os.makedirs(home + '/sub')
+    write(home + '/sub/file', 'secret')
+    os.chmod(home, 0o700)
+    shutil.rmtree(home)
+    os.makedirs(home + '/sub')
+    for path in (home, home + '/sub', home + '/sub/file'):
+        refused('more private', 'trash', 'restore', path)
+    os.chmod(home, 0o700)
+    tercet('trash', 'restore', home)
+    assert tree(home) == {'sub/file': 'secret'}
+    print('ok: what was in a private directory stays private')
+
+
+@suite.case
+def whole_tree(s):
+    d = s.bucket('vault', locked=True)
+    refused('versioning was enabled only', 'versions', d, '--restore=2001-01-01')
+    for n in range(120):
+        upload(s.s3, f'/vault/data/{n % 3}/{"long" * 50}{n}', b'%d' % n)
+    for key in ('same', 'replaced', 'renamed', 'edited', 'file', 'dir/key', 'gone', 'private/key'):
+        upload(s.s3, '/vault/' + key, key.encode())
+    mark_deleted(s.s3, '/vault/gone')
+    os.chmod(d + '/private', 0o700)
+    write(d + '/from-mount', 'untouched')
+    then, when = tree(d), moment()
+
+    shutil.rmtree(d + '/data')
+    shutil.rmtree(d + '/private')
+    s.s3.delete_many('vault', ['file', 'dir/key', 'renamed', 'edited'])
+    for key in ('replaced', 'gone', 'file/inside', 'dir', 'new/key'):
+        upload(s.s3, '/vault/' + key, b'ransom')
+    write(d + '/edited', 'ransom')
+    write(d + '/note', 'ransom')
+    attacked, later = tree(d), moment()
+
+    def restore(path, to, *options, status=0):
+        result = json.loads(tercet('versions', path, '--json', '--restore=' + to, *options, status=status).splitlines()[-1])
+        return result['restored'], result['deleted'], result['unchanged']
+
+    assert restore(d, when, '--dry-run') == (126, 5, 2) and tree(d) == attacked
+    assert restore(d + '/data/1', when) == (40, 0, 0) and os.listdir(d + '/data') == ['1']
+    assert restore(d, when) == (86, 5, 42) and tree(d) == then
+    assert mode(d + '/private') == 0o700 and not os.path.exists(d + '/new')
+    assert s.contents('vault', 'replaced')[0] == (b'replaced', 'GOVERNANCE')
+    assert restore(d, when) == (0, 0, 128)
+    restore(d, later)
+    assert tree(d) == attacked
+
+    d = s.bucket('gaps')
+    old = {key: upload(s.s3, '/gaps/' + key, b'old') for key in ('kept', 'expired')}
+    upload(s.s3, '/gaps/middle', b'oldest')
+    old['middle'] = upload(s.s3, '/gaps/middle', b'old')
+    for key in ('changed', 'deleted'):
+        write(f'{d}/{key}', 'old')
+    when = moment()
+    for key in old:
+        upload(s.s3, '/gaps/' + key, b'new')
+    for key in ('expired', 'middle'):
+        s.drop('/gaps/' + key, old[key])
+    tercet('trash', 'empty', d)
+    with open(d + '/changed', 'a') as f:
+        f.write('er')
+    os.unlink(d + '/deleted')
+    said = tercet('versions', d, '--restore=' + when, status=1)
+    assert 'Only partly restored' in said and all(f'/gaps/{key}: ' in said for key in ('expired', 'middle', 'changed', 'deleted')), said
+    assert tree(d) == {'kept': 'old', 'expired': 'new', 'middle': 'new', 'changed': 'older'}
+    print('ok: a whole tree returns to a time, or the command says what is missing')
+
+
+@suite.case
+def settings_return(s):
+    def setting(path):
+        return json.loads(tercet('lock', 'show', '--json', path))['items'][0]
+
+    top = s.root + '/company'
+    os.makedirs(top + '/records/2026')
+    tercet('lock', 'set', top + '/records', '--keep=1d', '--idle=1h')
+    write(top + '/records/2026/ledger', 'data')
+    before = setting(top + '/records')
+    for deleted in (top + '/records', top):
+        shutil.rmtree(deleted)
+        tercet('trash', 'restore', deleted)
+        assert setting(top + '/records') == before
+    shutil.rmtree(top + '/records')
+    os.mkdir(top + '/records')
+    assert 'versioned or write-once' in tercet('trash', 'restore', top + '/records')
+
+    d = s.bucket('empty', locked=True)
+    os.rmdir(d)
+    tercet('trash', 'restore', d)
+    upload(s.s3, '/empty/key', b'data')
+    assert s.contents('empty', 'key') == [(b'data', 'GOVERNANCE')]
+    os.rmdir(s.bucket('nested'))
+    refused('no longer versioned', 'trash', 'restore', s.top + '/nested', '--to=' + d)
+    print('ok: a directory returns from the trash with its protection, or the command says so')
+
+
+def main():
+    need_fuse()
+    need_root('restoring a whole tree')
+    with Cluster(1, 3, cluster_conf='pg_count=16') as c:
+        c.start()
+        site = Site(c)
+        for step in suite.chosen(deleted_versions, every_way_in, refused_deletions, private_directories, whole_tree, settings_return):
+            step(site)
+
+
+if __name__ == '__main__':
+    main()
