@@ -177,7 +177,7 @@ static int put_version(struct fiber *f, const struct pathfs_temp *t, struct path
     req.attrs = *set;
     req.has_attrs = req.attrs.has_ctx = true;
     r = pathfs_versioning(f, req, p->user, &res);
-    p->version_id = p->version ? res.id : 0;
+    p->version_id = res.id;
     return r;
 }
 

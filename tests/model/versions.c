@@ -106,6 +106,13 @@ static void mount_changes(struct state s, bool writes, unsigned off, struct expl
     emit(s, x, writes ? "the mount gets the write lease, or creates the file" : "the mount deletes or renames the file");
 }
 
+/* A rollback or a gateway's move asks for this, and the write-once queue does it by itself. */
+static void keep(struct state s, unsigned off, struct explorer *x)
+{
+    if (!(s.file & LINKED) && adopt(&s, off))
+        emit(s, x, "the file at the path is kept as a version");
+}
+
 static void mount_acts_alone(const struct state *s, struct explorer *x)
 {
     struct state n = *s;
@@ -133,6 +140,7 @@ static void expand(const void *state, unsigned off, struct explorer *x)
     supersede(*s, 0, off, x, "a gateway deletes the key");
     for (unsigned i = 0; i < s->n; i++)
         drop(*s, i, off, x);
+    keep(*s, off, x);
     mount_changes(*s, true, off, x);
     mount_changes(*s, false, off, x);
     mount_acts_alone(s, x);

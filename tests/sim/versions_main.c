@@ -4,8 +4,8 @@
  *
  *   sim-versions [--seed=N] [--runs=N] [--time=SECONDS] [--verbose]
  *
- * The gateways upload, delete keys and delete versions with the calls that S3 uses. The mount overwrites, truncates, renames and deletes
- * the same files. The checks:
+ * The gateways upload, delete keys and delete versions with the calls that S3 uses, and also upload, move and delete as if they did not know
+ * of the bucket. The mount overwrites, truncates, renames and deletes the same files. The checks:
  * - The invariants of the table hold after every log entry.
  * - An acknowledged version can be found by its ID and has its content, during the run and at the end, unless a request has named it.
  * - A version whose deletion was acknowledged is gone, and one that was uploaded with a legal hold stays.
@@ -17,6 +17,7 @@
 #include "meta/versions/versions.h"
 #include "pathfs/publish.h"
 #include "pathfs/reader.h"
+#include "pathfs/remove.h"
 #include "pathfs/retention.h"
 #include "pathfs/versions.h"
 #include "pathfs/writer.h"
@@ -110,8 +111,11 @@ static int any_target(void *arg TC_UNUSED, const struct node *target TC_UNUSED, 
     return 0;
 }
 
-static int upload(struct fiber *f, unsigned key, bool versioned)
+enum way { BEFORE_VERSIONING, AS_VERSION, AS_FILE };
+
+static int upload(struct fiber *f, unsigned key, enum way way)
 {
+    const bool versioned = way == AS_VERSION;
     const struct versioning_req version = {.bucket = w.bucket, .key = wire_str_of(keys[key]),
                                            .lock = versioned && draw(5) == 0 ? RETAIN_LEGAL_HOLD : 0};
     const unsigned number = w.n_uploads++;
@@ -125,8 +129,10 @@ static int upload(struct fiber *f, unsigned key, bool versioned)
     r = r != 0 ? r : fill(f, temp->file, number);
     r = r != 0 ? r : pathfs_publish(f, temp, &p);
     cluster_log(w.c, "upload %u to %s: %s, version %" PRIx64, number, keys[key], tc_error_name(r), p.version_id);
+    if (r == 0 && way != BEFORE_VERSIONING && !p.version_id)
+        cluster_fail(w.c, "upload %u has got no version", number);
     if (r == 0)
-        w.uploads[number] = (struct upload){.key = key, .content = number, .id = versioned ? p.version_id : VERSION_NULL,
+        w.uploads[number] = (struct upload){.key = key, .content = number, .id = way == BEFORE_VERSIONING ? VERSION_NULL : p.version_id,
                                             .held = version.lock != 0};
     w.acknowledged += r == 0;
     return r;
@@ -213,13 +219,24 @@ static int verify(struct fiber *f, unsigned number)
     return n < 0 ? (int)n : 0;
 }
 
+/* The first gateway may still hold write leases from before versioning, under which its files are no versions (PROTOCOL 20.4). */
+static void change_as_file(struct fiber *f, unsigned key)
+{
+    struct pathfs_move m = {.from = place(f, key, &(struct node){0}), .to = place(f, draw(KEYS), &(struct node){0}), .user.name = "user"};
+    int r = m.from.dir && m.to.dir ? pathfs_probe(f, 0, m.to.dir, m.to.name, &m.target) : -TC_E_NOENT;
+
+    if (r == 0)
+        r = draw(2) ? pathfs_move(f, &m) : pathfs_unlink(f, m.from, false, m.user);
+    cluster_log(w.c, "move or delete %s: %s", keys[key], tc_error_name(MIN(r, 0)));
+}
+
 static void gateway_step(struct fiber *f)
 {
-    const unsigned key = draw(KEYS), what = draw(11), number = w.n_uploads - 1 - draw(draw(2) ? w.n_uploads : MIN(w.n_uploads, 4U));
+    const unsigned key = draw(KEYS), what = draw(12), number = w.n_uploads - 1 - draw(draw(2) ? w.n_uploads : MIN(w.n_uploads, 4U));
     struct version_item newest;
 
     if (what < 3)
-        (void)upload(f, key, true);
+        (void)upload(f, key, what ? AS_VERSION : AS_FILE);
     else if (what < 4)
         (void)erase(f, key, 0);
     else if (what < 5)
@@ -228,6 +245,8 @@ static void gateway_step(struct fiber *f)
         (void)verify(f, number);
     else if (what < 9)
         restore(f, w.uploads[number]);
+    else if (what < 10 && pathfs_of(f) != &w.processes[0]->fs)
+        change_as_file(f, key);
     else if (pathfs_version_find(f, w.bucket, keys[key], 0, &newest) == 0 && !newest.has_attr)
         (void)erase(f, key, newest.id);
 }
@@ -292,7 +311,7 @@ static int prepare(struct fiber *f, void *arg TC_UNUSED)
 
     enable.bucket = w.bucket = bucket.ino;
     for (unsigned key = 0; key < KEYS && r == 0; key++)
-        r = upload(f, key, false);
+        r = upload(f, key, BEFORE_VERSIONING);
     r = r != 0 ? r : pathfs_versioning(f, enable, (struct pathfs_user){0}, &(struct versioning_res){0});
     r = r != 0 ? r : pathfs_retention(f, (struct retention_req){.op = RETENTION_BUCKET, .ino = w.bucket});
     if (r != 0)

@@ -310,10 +310,135 @@ START_TEST(buckets)
 }
 END_TEST
 
+static void upgrade(void)
+{
+    OK(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = LEVEL_POSIX}));
+    OK(REQUEST(MSG_TRASH, trash_req, .op = TRASH_KEEP, .dir = INO_ROOT, .keep = 100 * (uint64_t)KEEP_S));
+}
+
+START_TEST(the_acl_of_a_record_stays_well_formed)
+{
+    static const char *const malformed[] = {"etag: 1\nacl: private", "etag: 1\nacl: \n", "acl: private\netag: 1\nacl: private\n",
+                                            "etag: 1\nacl: a\rb\n", "etag: 1\nacl: aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\n"};
+    const uint64_t ino = file(top, "f");
+
+    upgrade();
+    write_once();
+    OK(record_set(ino, "etag: 1\n"));
+    OK(RETAIN(DEFAULT, ino));
+    for (size_t i = 0; i < ARRAY_SIZE(malformed); i++)
+        FAILS(PERM, record_set(ino, malformed[i]));
+    OK(record_set(ino, "etag: 1\nacl: public-read\n"));
+}
+END_TEST
+
+START_TEST(a_new_default_locks_files_whose_retention_has_ended)
+{
+    const uint64_t ino = file(top, "f");
+
+    upgrade();
+    write_once();
+    pass(2 * (uint64_t)IDLE_S);
+    ck_assert(locked(ino));
+    pass(2 * (uint64_t)KEEP_S);
+    pass(2 * (uint64_t)IDLE_S);
+    ck_assert(!locked(ino));
+    write_once();
+    pass(2 * (uint64_t)IDLE_S);
+    ck_assert(locked(ino));
+}
+END_TEST
+
+START_TEST(a_bucket_locks_what_was_not_uploaded)
+{
+    uint64_t before, written, moved, deleted, temporary;
+
+    OK(KEY_OP(SET, .state = VERSIONING_ENABLED));
+    OK(RETAIN(BUCKET, top, .mode = RETAIN_GOVERNANCE, .keep_s = KEEP_S));
+    before = file(top, "before");
+    FAILS(INVAL, KEY_OP(KEEP, .id = 0));
+    upgrade();
+    written = file(top, "written");
+    moved = file(INO_ROOT, "temp");
+    FAILS(NOLCK, REQUEST(MSG_RENAME, rename_req, .parent = INO_ROOT, .name = wire_str_of("temp"), .new_parent = top,
+                         .new_name = wire_str_of("moved"), .publishes = true));
+    OK(w_rename(&w, INO_ROOT, "temp", top, "moved", 0));
+    deleted = file(top, "k");
+    OK(KEY_OP(DELETE, .id = 0));
+    temporary = file(directory(top, ".tercet"), "part");
+    pass(WRITE_ONCE_IDLE_S / 2);
+    ck_assert(!locked(written));
+    pass(WRITE_ONCE_IDLE_S);
+    ck_assert(locked(written) && locked(moved) && locked(deleted) && !locked(before) && !locked(temporary));
+    OK(w_unlink(&w, top, "written", false));
+    ck_assert(locked(written));
+
+    written = file(top, "k");
+    FAILS(ACCES, KEY_OP(KEEP, .uid = 1234));
+    OK(KEY_OP(KEEP, .uid = 0));
+    ck_assert(locked(written) && w_attr(&w, written).version);
+}
+END_TEST
+
+/* Performs at most @steps of restoring the newest entry in the root's trash. Returns the number of lost protections. */
+static uint64_t restore_newest(uint64_t to, unsigned steps)
+{
+    struct trash_res res = {.more = true};
+    struct trash_list_res list;
+    uint64_t id, lost = 0;
+
+    OK(fsm_trash_list(w.f, &(struct trash_list_req){.dir = INO_ROOT, .here = true}, &w.a, &list));
+    ck_assert_uint_gt(list.items.n, 0);
+    id = list.items.items[list.items.n - 1].id;
+    for (; res.more && steps > 0; steps--) {
+        w.watermark = w.seq;
+        OK(REQUEST(MSG_TRASH, trash_req, .op = TRASH_RESTORE, .dir = INO_ROOT, .id = id, .to = to, .name = wire_str_of("top")));
+        OK(wire_decode(slice_of(w.res.body->data, w.res.body->len), &trash_res_schema, &w.a, &res));
+        lost += res.protections_lost;
+    }
+    return lost;
+}
+
+static void delete_write_once_tree(void)
+{
+    const uint64_t inner = w_find(&w, "top/inner");
+
+    OK(w_unlink(&w, inner, "f", false));
+    OK(w_unlink(&w, top, "inner", true));
+    OK(w_unlink(&w, INO_ROOT, "top", true));
+}
+
+START_TEST(a_protection_returns_from_the_trash)
+{
+    uint64_t inner = directory(top, "inner"), other = directory(INO_ROOT, "other");
+    const uint64_t ino = file(inner, "f");
+
+    upgrade();
+    OK(RETAIN(WRITE_ONCE, inner, .mode = RETAIN_GOVERNANCE, .keep_s = KEEP_S, .idle_s = IDLE_S));
+    delete_write_once_tree();
+    ck_assert_uint_eq(restore_newest(INO_ROOT, 3), 0);
+    pass(4 * (uint64_t)IDLE_S);
+    ck_assert(!w_find(&w, "top") && !locked(ino)); /* Nothing is locked in the trash. */
+    ck_assert_pstr_eq(fsm_versions_mismatch(w.f), NULL);
+    ck_assert_uint_eq(restore_newest(INO_ROOT, 10), 0);
+    pass(2 * (uint64_t)IDLE_S);
+    ck_assert(locked(ino));
+
+    pass(2 * (uint64_t)KEEP_S);
+    top = w_find(&w, "top");
+    delete_write_once_tree();
+    OK(RETAIN(WRITE_ONCE, other, .mode = RETAIN_GOVERNANCE, .keep_s = KEEP_S));
+    ck_assert_uint_eq(restore_newest(other, 10), 1);
+    ck_assert_uint_eq(w_attr(&w, w_find(&w, "other/top/inner")).lock, 0);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {every_change_is_refused, only_the_acl_of_a_record_changes, modes_and_the_policy, what_cannot_be_locked,
-                                  files_are_locked_when_idle, a_directory_stays_protected_while_it_has_locks, buckets};
+                                  files_are_locked_when_idle, a_directory_stays_protected_while_it_has_locks, buckets,
+                                  the_acl_of_a_record_stays_well_formed, a_new_default_locks_files_whose_retention_has_ended,
+                                  a_bucket_locks_what_was_not_uploaded, a_protection_returns_from_the_trash};
     Suite *suite = suite_create("fsm-retention");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

@@ -201,6 +201,42 @@ static void enable(void)
     OK(set_state(bucket, VERSIONING_ENABLED));
 }
 
+static int chmod_to(uint64_t ino, uint32_t mode)
+{
+    return w_setattr(&w, (struct setattr_req){.ino = ino, .mask = SET_MODE, .mode = mode});
+}
+
+/* Each case gives the permissions of a directory when its version is deleted, and when that returns. */
+START_TEST(a_version_stays_as_private_as_its_directory)
+{
+    static const struct {
+        uint32_t bucket, before, after;
+        bool closed;
+    } cases[] = {{0755, 0755, 0755, false}, {0755, 0755, 0700, false}, {0755, 0700, 0700, false}, {0755, 0700, 0755, true},
+                 {0755, 0750, 0751, true},  {0755, 0700, 0750, true},  {0750, 0750, 0755, false}, {0750, 0700, 0750, true}};
+    uint64_t id, absent_from;
+
+    enable();
+    OK(chmod_to(bucket, cases[_i].bucket));
+    OK(chmod_to(make(bucket, "d", S_IFDIR, 0), cases[_i].before));
+    OK(put("d/k", 1));
+    id = res.id;
+    OK(mark("d/k"));
+    absent_from = row("d/k", id).superseded;
+    OK(w_unlink(&w, bucket, "d", true));
+    OK(chmod_to(make(bucket, "d", S_IFDIR, 0), cases[_i].after));
+    for (unsigned by_copy = 2; by_copy-- > 0;) {
+        OK(by_copy ? request("d/k", (struct versioning_req){.op = VERSIONING_RESTORE, .id = id}) : drop("d/k", row("d/k", 0).id));
+        ck_assert(res.closed == cases[_i].closed);
+        ck_assert_uint_eq(w_attr(&w, file_of("d/k")).mode, S_IFREG | (res.closed ? 0600 : 0640));
+        ck_assert_uint_eq(w_attr(&w, file_of("d/k")).absent_from, absent_from);
+        ck_assert_uint_gt(w_attr(&w, file_of("d/k")).absent_to, absent_from);
+        if (by_copy)
+            OK(drop("d/k", res.id));
+    }
+}
+END_TEST
+
 START_TEST(versions_come_and_go)
 {
     const uint64_t old = create(bucket, "k", 1);
@@ -550,7 +586,7 @@ static void mount_step(struct sim_rng *rng, const char *key, const char *other)
     const uint64_t ino = u->id ? row(u->key, u->id).attr.ino : file_of(key), dir = dir_of(key);
     const struct wire_str name = wire_str_of(name_of(key));
 
-    switch (sim_below(rng, 9)) {
+    switch (sim_below(rng, 12)) {
     case 0:
         (void)w_make(&w, dir, name.p, (strcmp(key, "d") == 0 ? S_IFDIR : S_IFREG) | 0755, 0);
         break;
@@ -580,6 +616,16 @@ static void mount_step(struct sim_rng *rng, const char *key, const char *other)
     case 7:
         (void)world_apply(&w, MSG_CLONE, &clone_req_schema,
                           &(struct clone_req){.ctx = world_ctx(&w), .ino = file_of(other), .from = ino, .len = STEPS});
+        break;
+    case 8:
+        (void)request(key, (struct versioning_req){.op = VERSIONING_KEEP});
+        break;
+    case 9:
+        (void)world_apply(&w, MSG_UNLINK, &unlink_req_schema, &(struct unlink_req){.ctx = world_ctx(&w), .parent = dir, .name = name,
+                                                                                   .has_deleter = true, .deleter.user = name});
+        break;
+    case 10:
+        (void)chmod_to(dir, sim_below(rng, 2) ? 0700 : 0755);
         break;
     default:
         OK(w_reap(&w, ino));
@@ -624,6 +670,7 @@ int main(void)
     tcase_set_timeout(tc, 100);
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, versions_come_and_go);
+    tcase_add_loop_test(tc, a_version_stays_as_private_as_its_directory, 0, 8);
     tcase_add_test(tc, suspension_replaces_only_null);
     tcase_add_loop_test(tc, a_mount_destroys_no_version, 0, 2);
     tcase_add_test(tc, a_file_from_a_mount_keeps_its_id);

@@ -129,7 +129,7 @@ static int publish_file(struct s3_request *r, struct pathfs_temp *temp, struct s
         return S3_LOCK_OFF;
     }
     status = pathfs_publish(r->f, temp, &p);
-    o->node.version = p.version_id;
+    o->node.version = p.version ? p.version_id : 0; /* A key sees no versions of a directory other than its bucket. */
     if (status == 0 && p.replaced && r->acl == S3_ACL_PUBLIC)
         return s3_modes_reopen(t, temp->ino);
     return p.version ? s3_lock_status(status) : status;
