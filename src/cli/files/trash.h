@@ -18,6 +18,7 @@ struct trash {
     const char *to; /* --to, or NULL */
     uint64_t since; /* --since, in ns since 1970; 0: no limit */
     uint64_t id; /* --id; 0: none */
+    uint64_t chosen; /* the entry that is restored even if a bucket has had a later version of it; 0: none */
 };
 
 /* An entry of the trash, as struct trash_item describes it. */

@@ -80,7 +80,7 @@ static int restore(struct trash *t, const struct trash_entry *e, int fd, const c
 {
     struct trash_req req = {.has_ctx = true, .op = TRASH_RESTORE, .dir = e->dir, .id = e->id ? e->id : e->item, .name = wire_str_of(name),
                             .since = t->since, .entry = wire_str_of(e->id || e->item ? "" : e->path),
-                            .if_latest = !t->id || t->id != e->id};
+                            .if_latest = !t->chosen || t->chosen != e->id};
     struct trash_res res;
     int r;
 

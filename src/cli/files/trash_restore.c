@@ -30,15 +30,21 @@ struct restoring {
 #define REFUSE(r, code, ...) trash_missing((r)->t, &(r)->report, (code), (r)->path, __VA_ARGS__)
 #define OUTDATED "the trash has only earlier versions of it; see tercet versions, or choose one with --id"
 
+/*
+ * Whoever restores a file that exists to another place asks for an earlier version, even for one that a bucket has deleted. So does a name
+ * like a%2Fb, which the trash gives only to such a version.
+ */
 static void entry_choose(struct restoring *r)
 {
     const struct trash_entries *l = &r->found.entries;
     const uint64_t outdated = trash_last_superseded(l->items, l->n);
+    struct stat st;
+    const bool earlier = (r->t->to && lstat(r->found.path, &st) == 0 && !S_ISDIR(st.st_mode)) || strstr(r->found.name, "%2F");
 
     for (size_t i = 0; i < l->n; i++) {
         const struct trash_entry *e = &l->items[i];
 
-        if (e->removed < r->t->since || (r->t->id ? e->id != r->t->id : e->superseded || e->removed < outdated))
+        if (e->removed < r->t->since || (r->t->id ? e->id != r->t->id : !earlier && (e->superseded || e->removed < outdated)))
             continue;
         /* The entries are sorted by time, but after a reset of the cluster time only their IDs show which is the newest. */
         if (!r->entry || (e->dir == r->entry->dir && r->entry->id && e->id > r->entry->id))
@@ -46,6 +52,7 @@ static void entry_choose(struct restoring *r)
     }
     if (!r->t->id)
         r->report.older += l->n - (r->entry != NULL);
+    r->t->chosen = r->entry && (earlier || r->t->id) ? r->entry->id : 0;
 }
 
 static void not_found(struct restoring *r)
@@ -161,13 +168,15 @@ static void print_outcome(const struct restoring *r, bool is_dir)
 {
     const struct trash_report *report = &r->report;
     const char *path = cli_quote(r->path), *to = r->t->to ? cli_quote(r->t->to) : NULL;
-    char bytes[16];
+    char bytes[16], at[32];
 
     progress_end();
     printf("%s %s%s%s: ", report->missing ? "Only partly restored" : "Restored", path, to ? " as " : "", to ? to : "");
     if (is_dir)
         printf("%" PRIu64 " %s, ", report->files, report->files == 1 ? "file" : "files");
     printf("%s\n", format_bytes(report->bytes, bytes));
+    if (!is_dir && r->entry->superseded)
+        printf("This is the version of %s, which had been deleted from its bucket\n", format_time(r->entry->version_time, at));
     if (report->older)
         printf("%" PRIu64 " older %s in the trash; see tercet trash list\n", report->older,
                report->older == 1 ? "entry remains" : "entries remain");

@@ -202,7 +202,7 @@ def copies(s: Site) -> None:
     tercet('trash', 'restore', d + '/dir/key', f'--to={s.top}/dropped')
     assert s.s3.get('/copies/whole/renamed/key') == b'new' and read(s.top + '/dropped') == 'old'
     shutil.rmtree(d + '/dir')
-    assert 'tercet versions' in tercet('trash', 'restore', d + '/dir')
+    assert 'tercet versions' in tercet('trash', 'restore', d + '/dir', status=1)
     print('ok: clones and the trash')
 
 

@@ -373,7 +373,7 @@ def file_api(r: VersionsRig) -> None:
         refused(method, '/d', 409, b'versioned', Destination=url + '/e', Overwrite='T')
         assert read(top + '/e/f') == 'target'
     refused('MOVE', '/d/f', 403, b'locked', Destination=url + '/g')
-    assert r.gateways[0].ask('PUT', url + '/d/f', b'new') == 204 and r.history('api', 'd/f') == [b'new', None, b'held']
+    assert r.gateways[0].ask('PUT', url + '/d/f', b'new') == 204 and r.history('api', 'd/f') == [b'new', b'held']
     refused('DELETE', '?recursive', 409, b'versions')
     refused('DELETE', '', 409, b'versions')
     assert r.history('api', 'd/f')[-1] == b'held'
