@@ -92,8 +92,13 @@ def main() -> None:
         c.tercet('trash', 'empty', mount)
         thief.put('/vault/config/obstacle')  # A directory now has the name of a key.
 
-        server.run(PAGE['Restore after an attack'][0].replace('2026-12-18T14:00:00Z', before))
+        copy, in_place = (block.replace('2026-12-18T14:00:00Z', before) for block in PAGE['Restore after an attack'])
+        server.run(copy)
         same_tree(source, c.dir + '/restored' + source)
+        owner = server.run(in_place.replace('/mnt/tercet', mount))
+        assert owner.keys('vault') == keys
+        server.run('restic -r s3:http://m1:7481/vault restore latest --verify --target again\n')
+        same_tree(source, c.dir + '/again' + source)
 
 
 if __name__ == '__main__':
