@@ -16,6 +16,7 @@
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/post.h"
 #include "gateway/s3/protocol/query.h"
+#include "gateway/s3/rights.h"
 #include "gateway/s3/versions/headers.h"
 #include "gateway/s3/versions/lock.h"
 
@@ -233,6 +234,17 @@ static enum s3_error check(struct s3_request *r, const struct operation_route *o
     return error ? error : s3_body_prepare(r, !(o->flags & OWN_CHECKSUM));
 }
 
+/* Checks what the headers of a change ask for besides its operation. */
+static int admit_change(struct s3_request *r, const struct operation_route *o)
+{
+    int status = o->flags & LOCKS ? s3_lock_from_headers(r) : 0;
+
+    status = status ? status : s3_may_set_attributes(r);
+    if (status == 0 && (r->lock.flags & RETAIN_MODES) && o->handler != s3_complete_upload) /* That only repeats the upload's lock. */
+        status = s3_may_retain(r, r->lock);
+    return status == 0 && r->acl == S3_ACL_PUBLIC ? s3_public_admit_acl(r) : status;
+}
+
 /* Performs the request of r->user. */
 static int perform(struct s3_request *r)
 {
@@ -255,10 +267,8 @@ static int perform(struct s3_request *r)
         return r->host_bucket ? s3_fail_because(r, S3_NO_BUCKET, "The bucket %s, which the host name begins with, does not exist. "
                                                 "If the whole host name is the gateway's, add it to the setting names.", r->bucket)
                               : S3_NO_BUCKET;
-    if (status == 0 && (o->flags & LOCKS))
-        status = s3_lock_from_headers(r);
-    if (status == 0 && (o->flags & WRITES) && r->acl == S3_ACL_PUBLIC)
-        status = s3_public_admit_acl(r);
+    if (status == 0 && (o->flags & WRITES))
+        status = admit_change(r, o);
     if (status == 0 && (o->flags & DOCUMENT))
         status = s3_body_to_document(r);
     status = status ? status : o->handler(r);

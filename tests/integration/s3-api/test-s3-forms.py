@@ -52,6 +52,16 @@ def post_head(client, length):
 
 
 @suite.case
+def role_upload(r):
+    r.bucket('role')
+    key = make_key(r.cluster, 'uploader', '--role=upload', '--directory=/s3')
+    wait_until('the key is accepted', lambda: post(r.a, '/role', signed(key, 'role', {'key': 'plain'})).status == 204)
+    for fields in {'acl': 'public-read'}, {'tagging': '<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>'}:
+        assert b'role upload' in post(r.a, '/role', signed(key, 'role', {'key': 'f', **fields})).expect(403, 'AccessDenied').body
+    assert r.b.keys('role') == ['plain']
+
+
+@suite.case
 def uploads(r):
     r.bucket('forms')
     for version in (2, 4):
@@ -231,7 +241,7 @@ def main():
         limited = make_key(c.start(), 'limited', '--role=write', '--directory=/s3', '--buckets=site')
         rig = Rig(c, '--s3-public-dir=/s3')
         rig.limited = limited
-        for case in suite.chosen(uploads, refusals, with_other_features, urls_v2, headers_v2):
+        for case in suite.chosen(uploads, refusals, role_upload, with_other_features, urls_v2, headers_v2):
             print(case.__name__, flush=True)
             case(rig)
 

@@ -173,8 +173,10 @@ static int take_key(struct s3_request *r, struct pathfs_temp *temp, struct s3_ob
 
 int s3_commit(struct s3_request *r, struct pathfs_temp *temp, struct s3_object *o)
 {
-    int status = temp ? pathfs_getattr(r->f, temp->ino, &o->node) : 0;
+    int status = s3_may_set_attributes(r);
 
+    status = status ? status : s3_enforce_default_retention(r);
+    status = status || !temp ? status : pathfs_getattr(r->f, temp->ino, &o->node);
     if (status == 0 && temp) {
         if (s3_key_versioning(r->resolved)) /* The last part may have been written long before the version exists. */
             o->node.mtime = tc_client_time(pathfs_of(r->f)->client);

@@ -16,6 +16,7 @@
 #include "gateway/s3/objects/verify.h"
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/tagging.h"
+#include "gateway/s3/rights.h"
 #include "gateway/s3/versions/headers.h"
 #include "pathfs/copy.h"
 
@@ -137,6 +138,7 @@ int s3_copy_object(struct s3_request *r)
     status = status ? status : s3_source_open_copy(r, &from);
     status = status ? status : s3_source_keep_private(r, &from, &r->acl);
     status = status ? status : choose_tags(r, from.object);
+    status = status ? status : s3_may_set_attributes(r); /* before the data is copied */
     status = status ? status : copy(r, &from, o, replaces_headers);
     if (status != 0)
         return status;

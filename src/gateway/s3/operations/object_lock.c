@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The S3 operations that get and put the object lock configuration of a bucket, and the retention and the legal hold of a version. */
+#include "client/clock.h"
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/protocol/query.h"
 #include "gateway/s3/protocol/timestamp.h"
+#include "gateway/s3/rights.h"
 #include "gateway/s3/versions/headers.h"
 #include "gateway/s3/versions/lock.h"
 
@@ -91,6 +93,18 @@ static int check_object(const struct s3_resolved *t)
     return error ? (int)error : s3_resolved_object(t) ? 0 : S3_NO_KEY;
 }
 
+/* Fits the retention of @req to the object's present one. If that is running, the metadata servers keep it from being weakened. */
+static int prepare_retention(struct s3_request *r, struct retention_req *req)
+{
+    const struct node *node = &r->resolved->last.node;
+
+    if (req->until / NS_PER_MS == node->retain_until / NS_PER_MS) /* Dates are stored in nanoseconds, but shown in milliseconds. */
+        req->until = node->retain_until;
+    if ((node->lock & RETAIN_MODES) && node->retain_until > tc_client_time(pathfs_of(r->f)->client))
+        return 0;
+    return s3_may_retain(r, (struct s3_lock){req->mode, req->until});
+}
+
 /* The request names the version, so it cannot lock other content if a mount writes the file meanwhile. */
 static int change_lock(struct s3_request *r, struct retention_req req)
 {
@@ -100,6 +114,8 @@ static int change_lock(struct s3_request *r, struct retention_req req)
         int status = i > 0 ? s3_resolve(t) : 0;
 
         status = status ? status : check_object(t);
+        if (status == 0 && req.op == RETENTION_SET)
+            status = prepare_retention(r, &req);
         if (status != 0)
             return status;
         req.ino = t->last.node.ino;
