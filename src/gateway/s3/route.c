@@ -242,7 +242,7 @@ static int admit_change(struct s3_request *r, const struct operation_route *o)
     status = status ? status : s3_may_set_attributes(r);
     if (status == 0 && (r->lock.flags & RETAIN_MODES) && o->handler != s3_complete_upload) /* That only repeats the upload's lock. */
         status = s3_may_retain(r, r->lock);
-    return status == 0 && r->acl == S3_ACL_PUBLIC ? s3_public_admit_acl(r) : status;
+    return status == 0 && r->acl == S3_ACL_PUBLIC ? s3_public_admit(r, S3_BLOCK_ACLS) : status;
 }
 
 /* Performs the request of r->user. */

@@ -304,7 +304,41 @@ def deleted_repeatedly(r: Rig) -> None:
     assert public(r, 'markers') == ['open']
 
 
+@suite.case
+def refused_requests(r: Rig) -> None:
+    def state() -> dict[str, object]:
+        paths = [os.path.join(parent, name) for parent, dirs, files in os.walk(r.mount + '/s3') for name in dirs + files]
+        return {p: (os.stat(p).st_ino, os.stat(p).st_mode, {name: os.getxattr(p, name) for name in os.listxattr(p)})
+                for p in paths if '/s3/refused' in p}
+
+    top, worm, acl = r.bucket('refused'), r.bucket('refused-worm'), {'x_amz_acl': 'public-read'}
+    r.a.put('/refused-lock', x_amz_bucket_object_lock_enabled='true')
+    r.bucket('refused-quota')
+    r.a.put('/refused/f')
+    shell(r.mount + '/s3', 'mkdir -p refused-lock/d/e refused-quota/d/e')
+    r.cluster.tercet('quota', 'set', top + '-quota', '--bytes=1K')
+    set_acl(r, '/refused-worm', 'public-read')
+    r.a.put('/refused-worm/f')
+    r.cluster.tercet('lock', 'set', worm, '--keep=1d')
+    r.cluster.tercet('lock', 'hold', worm + '/f')
+    before = state()
+    for method, path, body, query, headers in (
+            ('PUT', '/refused/missing', b'', {'acl': ''}, acl),
+            ('PUT', '/refused/f', b'', {}, {**acl, 'if_none_match': '*'}),
+            ('PUT', '/refused/d/f', b'x', {}, {**acl, 'content_md5': '1B2M2Y8AsgTpgAmY7PhCfg=='}),
+            ('PUT', '/refused/g', b'', {}, {**acl, 'x_amz_copy_source': '/refused/missing'}),
+            ('POST', '/refused/g', b'', {'uploads': ''}, {**acl, 'x_amz_checksum_type': 'COMPOSITE'}),
+            ('PUT', '/refused-worm/f', b'', {},
+             {'x_amz_acl': 'private', 'x_amz_copy_source': '/refused-worm/f', 'x_amz_metadata_directive': 'REPLACE', 'x_amz_meta_a': 'b'}),
+            ('PUT', '/refused-lock/d', b'', {},
+             {'x_amz_object_lock_mode': 'COMPLIANCE', 'x_amz_object_lock_retain_until_date': '2100-01-01T00:00:00Z'}),
+            ('PUT', '/refused-quota/d', bytes(100000), {}, {})):
+        response = r.a.request(method, path, body, query, **headers)
+        assert response.status >= 400 and state() == before, (path, headers, response.body)
+
+
 CASES = [
+    refused_requests,
     copied_buckets,
     lost_attributes,
     closed_bucket_directory,

@@ -63,10 +63,10 @@ static int record_origin(struct fiber *f, struct s3 *s3, const struct s3_bucket 
 /* The origin of a deleted setting stays, because a concurrent request may be about to store a new one. */
 int s3_own_setting_set(struct fiber *f, struct s3 *s3, const struct s3_bucket *b, enum s3_setting which, const char *text)
 {
-    int status;
+    int status = s3_setting_check(text);
 
     ASSERT(origins[which]);
-    status = text ? record_origin(f, s3, b, which) : 0;
+    status = status || !text ? status : record_origin(f, s3, b, which);
     return status ? status : s3_setting_set(f, b->dir->ino, which, text);
 }
 

@@ -175,13 +175,13 @@ int s3_public_admit(struct s3_request *r, unsigned block)
     return status == 0 && (p->block & block) ? S3_PUBLIC_BLOCKED : status;
 }
 
-int s3_public_admit_acl(struct s3_request *r)
+int s3_public_enable_object_acls(struct s3_request *r)
 {
     const char *present = NULL;
-    int status = s3_public_admit(r, S3_BLOCK_ACLS);
+    int status;
 
-    if (status != 0 || !*r->key)
-        return status;
+    if (r->acl != S3_ACL_PUBLIC)
+        return 0;
     status = s3_own_setting_get(r->f, r->s3, S3_BUCKET_OF(r->resolved), S3_SETTING_OBJECT_ACLS, &present);
     if (status != 0 || is_public_read(present))
         return status;

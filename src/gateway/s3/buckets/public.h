@@ -38,8 +38,8 @@ int s3_public_possible(struct s3_request *r, bool *ret);
 int s3_public_authorize(struct s3_request *r, const struct s3_object *o);
 /* Returns 0 if the request may make something public in its bucket, which need not exist. @block is S3_BLOCK_ACLS or S3_BLOCK_POLICY. */
 int s3_public_admit(struct s3_request *r, unsigned block);
-/* The same for the ACL public-read. If that is for an object, it also lets the ACLs of objects count in the bucket from now on. */
-int s3_public_admit_acl(struct s3_request *r);
+/* Lets the ACLs of objects count in the bucket, if r->acl is public-read. It comes last, so that a refused request has not done so. */
+int s3_public_enable_object_acls(struct s3_request *r);
 
 /* Parses a PublicAccessBlockConfiguration, which may be NULL. */
 TC_MUST_CHECK bool s3_block_parse(const struct s3_xml *document, unsigned *ret);

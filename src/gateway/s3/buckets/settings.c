@@ -68,12 +68,17 @@ int s3_setting_get_xml(struct fiber *f, struct s3 *s3, const struct node *bucket
     return status;
 }
 
+int s3_setting_check(const char *text)
+{
+    return text && strlen(text) > S3_SETTING_MAX ? S3_SETTING_TOO_LARGE : 0;
+}
+
 int s3_setting_set(struct fiber *f, uint64_t bucket, enum s3_setting which, const char *text)
 {
-    int r;
+    int r = s3_setting_check(text);
 
-    if (text && strlen(text) > S3_SETTING_MAX)
-        return S3_SETTING_TOO_LARGE;
+    if (r != 0)
+        return r;
     r = text ? pathfs_setxattr(f, bucket, attributes[which], wire_str_of(text), 0)
              : PATHFS_CHANGE(f, tc_removexattr, bucket, attributes[which], pathfs_on_status);
     return r == -TC_E_NODATA ? 0 : pathfs_is_gone(r) ? S3_NO_BUCKET : r;

@@ -35,6 +35,8 @@ enum s3_setting {
 int s3_setting_get(struct fiber *f, struct s3 *s3, const struct node *bucket, enum s3_setting which, const char **ret_text);
 /* The same for a setting that is XML. One that is malformed is returned as an empty element whose name is "". */
 int s3_setting_get_xml(struct fiber *f, struct s3 *s3, const struct node *bucket, enum s3_setting which, const struct s3_xml **ret_root);
+/* Whether @text, which may be NULL, is small enough to be stored. */
+int s3_setting_check(const char *text);
 /* Stores the setting durably, or deletes it if @text is NULL. Returns a status as in protocol/errors.h. */
 int s3_setting_set(struct fiber *f, uint64_t bucket, enum s3_setting which, const char *text);
 void s3_settings_free(struct s3 *s3);

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "gateway/s3/buckets/public.h"
 #include "gateway/s3/lifecycle/lifecycle.h"
 #include "gateway/s3/multipart/layout.h"
 #include "gateway/s3/objects/commit.h"
@@ -140,6 +141,7 @@ int s3_create_upload(struct s3_request *r)
              env_random(env));
     s3_scratch_prepare(r->s3);
     status = create_files(r, id, record, &dir);
+    status = status ? status : s3_public_enable_object_acls(r);
     if (status != 0)
         return status;
     s3_layout_new(r->s3, id);

@@ -7,6 +7,7 @@
 #include "gateway/http/types.h"
 #include "gateway/s3/body.h"
 #include "gateway/s3/buckets/modes.h"
+#include "gateway/s3/buckets/public.h"
 #include "gateway/s3/objects/directory.h"
 #include "gateway/s3/objects/empty_tree.h"
 #include "gateway/s3/objects/record_cache.h"
@@ -71,7 +72,7 @@ int s3_commit_prepare(struct s3_request *r, uint64_t size, struct pathfs_temp **
     if (r->s3->files->upload_max && size > r->s3->files->upload_max)
         return S3_TOO_LARGE;
     s3_scratch_prepare(r->s3);
-    if (size >= QUOTA_CHECKED_MIN) {
+    if (size >= QUOTA_CHECKED_MIN || replaces_directory(t)) { /* A directory is deleted before the rename can be refused. */
         const struct s3_object *replaced = s3_key_versioning(t) == VERSIONING_ENABLED ? NULL : s3_resolved_object(t);
         uint64_t growth = size - (replaced ? MIN(size, s3_object_size(replaced)) : 0);
 
@@ -162,8 +163,10 @@ static int take_key(struct s3_request *r, struct pathfs_temp *temp, struct s3_ob
         incomplete = t->n_steps < t->path.n + t->path.dir;
         if (incomplete)
             continue;
-        if (replaces_directory(t))
-            status = s3_empty_tree_delete(r);
+        if (replaces_directory(t)) {
+            status = s3_lock_check_policy(r);
+            status = status ? status : s3_empty_tree_delete(r);
+        }
         status = status ? status : temp ? publish_file(r, temp, o) : mark_directory(r, o);
         if (!pathfs_is_gone(status) && status != -TC_E_CHANGED && status != -TC_E_EXIST)
             return status;
@@ -194,5 +197,5 @@ int s3_commit(struct s3_request *r, struct pathfs_temp *temp, struct s3_object *
     status = take_key(r, temp, o);
     if (status != 0 && !failure_is_temporary(status))
         s3_prune_parents(r->resolved);
-    return status;
+    return status ? status : s3_public_enable_object_acls(r);
 }

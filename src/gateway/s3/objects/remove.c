@@ -178,6 +178,7 @@ static int attempt(struct s3_resolved *t, const struct s3_remove_if *c, struct s
 
 int s3_remove_and_describe(struct s3_resolved *t, const struct s3_remove_if *conditions, struct s3_removal *out)
 {
+    const unsigned found = t->n_steps;
     int status;
 
     ASSERT(!t->without_history || !s3_remove_is_conditional(conditions));
@@ -187,6 +188,8 @@ int s3_remove_and_describe(struct s3_resolved *t, const struct s3_remove_if *con
         status = s3_resolve(t);
         status = status ? status : attempt(t, conditions, out);
     }
+    if (status != 0 && t->version && !failure_is_temporary(status) && t->n_steps > found)
+        s3_prune_parents(t); /* drop_version() has created them in vain. */
     return status == -TC_E_CHANGED ? S3_CONTENDED : status;
 }
 

@@ -68,6 +68,7 @@ static int set_object_acl(struct s3_request *r, uint64_t ino, enum s3_acl acl)
     int closed = acl == S3_ACL_PRIVATE ? s3_modes_close(r->resolved, ino) : 0;
     int changed = s3_acl_change(r->f, ino, acl);
 
+    changed = changed ? changed : s3_public_enable_object_acls(r);
     return changed ? changed : acl == S3_ACL_PUBLIC ? s3_modes_reopen(r->resolved, ino) : closed;
 }
 
@@ -92,7 +93,8 @@ int s3_put_acl(struct s3_request *r)
     if (r->acl && r->acl != acl)
         return s3_fail_because(r, S3_BAD_REQUEST, "The header x-amz-acl contradicts the ACL in the body.");
     if (acl == S3_ACL_PUBLIC && !r->acl) /* route.c has already admitted an ACL in the header. */
-        status = s3_public_admit_acl(r);
+        status = s3_public_admit(r, S3_BLOCK_ACLS);
+    r->acl = acl;
     if (status == 0)
         status = o ? set_object_acl(r, o->node.ino, acl) : set_bucket_acl(r, acl);
     return pathfs_is_gone(status) ? S3_CONTENDED : status ? status : s3_respond(r, 200);

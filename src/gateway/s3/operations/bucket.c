@@ -82,11 +82,34 @@ static int check_existing(struct s3_request *r)
 
 static int respond_created(struct s3_request *r)
 {
-    int status = s3_tag_new_bucket(r);
+    s3_add(r, "Location", fiber_own(r->f, tc_asprintf("/%s", (char *)fiber_own(r->f, s3_url_encode(r->bucket, false)))));
+    return s3_respond(r, 200);
+}
 
-    if (status == 0)
-        s3_add(r, "Location", fiber_own(r->f, tc_asprintf("/%s", (char *)fiber_own(r->f, s3_url_encode(r->bucket, false)))));
-    return status ? status : s3_respond(r, 200);
+/*
+ * Gives a new bucket its settings, or deletes it again. If that fails too, a repeated request for a locked or public bucket gets
+ * BucketAlreadyOwnedByYou, so no client takes it to be either.
+ */
+static int configure(struct s3_request *r, const struct node *made, bool without_acls)
+{
+    const struct s3_bucket bucket = {r->user, r->bucket, made};
+    struct pathfs_name at = s3_resolved_name(r->resolved, 1);
+    struct node now;
+    int status = s3_tag_new_bucket(r, made->ino);
+
+    if (status == 0 && without_acls)
+        status = s3_setting_set(r->f, made->ino, S3_SETTING_OWNERSHIP, "BucketOwnerEnforced");
+    if (status == 0 && without_acls) /* Release 0.3.0 knows only the block. */
+        status = s3_block_store(r->f, made->ino, S3_BLOCK_ACLS | S3_IGNORE_ACLS);
+    if (status == 0 && asks_for_lock(r))
+        status = s3_lock_new_bucket(r, made->ino);
+    if (status == 0 && r->acl == S3_ACL_PUBLIC)
+        status = s3_own_setting_set(r->f, r->s3, &bucket, S3_SETTING_ACL, S3_PUBLIC_READ);
+    if (status != 0 && pathfs_getattr(r->f, made->ino, &now) == 0) {
+        at.expect = node_expected(&now);
+        (void)pathfs_unlink(r->f, at, true, user_identity(r->user));
+    }
+    return status;
 }
 
 /* Creating a bucket that exists succeeds, because clients such as rclone do so before each upload. */
@@ -108,19 +131,13 @@ int s3_create_bucket(struct s3_request *r)
         if (!s3_bucket_name_valid(r->bucket))
             return S3_BAD_BUCKET_NAME;
         status = ino_is_view(home->ino) ? S3_DENIED : pathfs_mkdir(r->f, home, r->bucket, user_identity(r->user), &made);
-        if (status == 0 && asks_for_lock(r))
-            status = s3_lock_new_bucket(r, made.ino);
-        if (status == 0 && without_acls)
-            status = s3_setting_set(r->f, made.ino, S3_SETTING_OWNERSHIP, "BucketOwnerEnforced");
-        if (status == 0 && without_acls) /* Release 0.3.0 knows only the block. */
-            status = s3_block_store(r->f, made.ino, S3_BLOCK_ACLS | S3_IGNORE_ACLS);
-        if (status == 0 && r->acl == S3_ACL_PUBLIC)
-            status = s3_own_setting_set(r->f, r->s3, &(struct s3_bucket){r->user, r->bucket, &made}, S3_SETTING_ACL, S3_PUBLIC_READ);
+        status = status ? status : configure(r, &made, without_acls);
         if (status != -TC_E_EXIST)
             return status ? status : respond_created(r);
         status = s3_resolve(r->resolved);
     }
     status = status ? status : check_existing(r);
+    status = status ? status : s3_tag_new_bucket(r, r->resolved->steps[1].ino);
     return status ? status : respond_created(r);
 }
 

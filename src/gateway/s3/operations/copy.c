@@ -8,6 +8,7 @@
  *      └── onto itself ──► replace only the record, unless the bucket is versioned
  */
 #include "gateway/s3/buckets/modes.h"
+#include "gateway/s3/buckets/public.h"
 #include "gateway/s3/lifecycle/lifecycle.h"
 #include "gateway/s3/objects/commit.h"
 #include "gateway/s3/objects/record_cache.h"
@@ -59,6 +60,7 @@ static int replace_record(struct s3_request *r, const struct s3_object *from, st
     s3_record_add_content(&o->record, &from->record);
     s3_record_stamp(&o->record, &o->node);
     status = status ? status : s3_record_store(r->f, o->node.ino, &o->record);
+    status = status ? status : s3_public_enable_object_acls(r);
     return status == 0 && r->acl == S3_ACL_PUBLIC ? s3_modes_reopen(r->resolved, o->node.ino) : status;
 }
 
@@ -78,12 +80,15 @@ static int choose_tags(struct s3_request *r, const struct s3_object *from)
     return pathfs_is_gone(status) ? S3_CONTENDED : status;
 }
 
-/* Only a new file can get a record and tags atomically. Clients also copy an object onto itself to postpone its expiry. */
+/*
+ * Only a new file can get a record and tags atomically, or be refused by a lock before its ACL has changed. Clients also copy an object
+ * onto itself to postpone its expiry.
+ */
 static bool needs_new_file(struct s3_request *r)
 {
     const struct s3_configuration *lifecycle;
 
-    if (s3_key_versioning(r->resolved) || r->resolved->last.node.version)
+    if (s3_key_versioning(r->resolved) || r->resolved->last.node.version || r->resolved->last.node.lock)
         return true;
     return replaces_tags(r) || s3_lifecycle_get(r->f, r->s3, S3_BUCKET_OF(r->resolved), &lifecycle) != 0 || lifecycle;
 }

@@ -112,11 +112,14 @@ int s3_delete_tagging(struct s3_request *r)
 
 /* ---- Buckets ---- */
 
+static const char *bucket_tags_text(struct s3_request *r)
+{
+    return r->tags && r->tags->n > 0 ? fiber_own(r->f, s3_tags_format(r->tags)) : NULL;
+}
+
 static int store_bucket_tags(struct s3_request *r)
 {
-    const char *text = r->tags && r->tags->n > 0 ? fiber_own(r->f, s3_tags_format(r->tags)) : NULL;
-
-    return s3_setting_set(r->f, r->resolved->steps[1].ino, S3_SETTING_TAGS, text);
+    return s3_setting_set(r->f, r->resolved->steps[1].ino, S3_SETTING_TAGS, bucket_tags_text(r));
 }
 
 int s3_tags_from_bucket_configuration(struct s3_request *r)
@@ -127,14 +130,9 @@ int s3_tags_from_bucket_configuration(struct s3_request *r)
     return list ? (int)s3_tags_parse_list(list, S3_BUCKET_TAGS_MAX, r->tags) : 0;
 }
 
-int s3_tag_new_bucket(struct s3_request *r)
+int s3_tag_new_bucket(struct s3_request *r, uint64_t bucket)
 {
-    int status;
-
-    if (r->tags->n == 0)
-        return 0;
-    status = s3_resolve(r->resolved);
-    return status ? status : s3_resolved_has_bucket(r->resolved) ? store_bucket_tags(r) : S3_CONTENDED;
+    return r->tags->n > 0 ? s3_setting_set(r->f, bucket, S3_SETTING_TAGS, bucket_tags_text(r)) : 0;
 }
 
 int s3_get_bucket_tagging(struct s3_request *r)

@@ -2,7 +2,6 @@
 /* Implements lock.h. */
 #include "gateway/s3/versions/lock.h"
 
-#include "gateway/home.h"
 #include "gateway/s3/protocol/query.h"
 #include "gateway/s3/protocol/timestamp.h"
 #include "gateway/s3/versions/versioning.h"
@@ -86,16 +85,25 @@ int s3_lock_from_headers(struct s3_request *r)
     return has_ended(r, r->lock) ? S3_PAST_DATE : r->lock.flags ? (int)s3_lock_check_key(r->resolved) : 0;
 }
 
-int s3_lock_to_upload(struct s3_request *r, struct s3_fields *record)
+int s3_lock_check_policy(struct s3_request *r)
 {
     struct retention_res policy = {.max_s = RETAIN_MAX_S};
     const int status = r->lock.flags & RETAIN_COMPLIANCE ? pathfs_retention_get(r->f, r->resolved->steps[1].ino, &policy) : 0;
-    char date[S3_TIMESTAMP_SIZE];
 
     if (status != 0)
         return status;
     if (r->lock.until / NS_PER_S > env_realtime(r->f->env) / NS_PER_S + policy.max_s)
         return policy.max_s ? S3_RETENTION_TOO_LONG : S3_COMPLIANCE_OFF;
+    return 0;
+}
+
+int s3_lock_to_upload(struct s3_request *r, struct s3_fields *record)
+{
+    const int status = s3_lock_check_policy(r);
+    char date[S3_TIMESTAMP_SIZE];
+
+    if (status != 0)
+        return status;
     s3_fields_set(record, MODE, s3_lock_mode_name(r->lock.flags));
     s3_fields_set(record, DATE, r->lock.until ? s3_timestamp_format(r->lock.until, date) : NULL);
     s3_fields_set(record, HOLD, r->lock.flags & RETAIN_LEGAL_HOLD ? "ON" : NULL);
@@ -128,17 +136,9 @@ void s3_add_lock_headers(struct s3_request *r, const struct node *node)
 
 /* ---- CreateBucket ---- */
 
-/* If the bucket cannot be deleted either, a repeated request fails with BucketAlreadyOwnedByYou, so no client takes it to be locked. */
 int s3_lock_new_bucket(struct s3_request *r, uint64_t bucket)
 {
-    int status = s3_versioning_set(r, bucket, VERSIONING_ENABLED);
-    struct pathfs_name at = s3_resolved_name(r->resolved, 1);
-    struct node now;
+    const int status = s3_versioning_set(r, bucket, VERSIONING_ENABLED);
 
-    status = status ? status : s3_lock_status(pathfs_retention(r->f, (struct retention_req){.op = RETENTION_BUCKET, .ino = bucket}));
-    if (status != 0 && pathfs_getattr(r->f, bucket, &now) == 0) {
-        at.expect = node_expected(&now);
-        (void)pathfs_unlink(r->f, at, true, user_identity(r->user));
-    }
-    return status;
+    return status ? status : s3_lock_status(pathfs_retention(r->f, (struct retention_req){.op = RETENTION_BUCKET, .ino = bucket}));
 }

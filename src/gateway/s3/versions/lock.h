@@ -23,6 +23,8 @@ bool s3_bypasses_governance(const struct s3_request *r);
 
 /* Sets r->lock from the headers of an upload. */
 int s3_lock_from_headers(struct s3_request *r);
+/* Foresees whether the cluster's policy allows r->lock. */
+int s3_lock_check_policy(struct s3_request *r);
 /* Keeps those headers in the @record of a new multipart upload. It checks the policy, so that no parts are sent in vain. */
 int s3_lock_to_upload(struct s3_request *r, struct s3_fields *record);
 /* Sets r->lock from that record. A retention that has already ended gives way to the bucket's default. */
@@ -30,5 +32,5 @@ int s3_lock_from_upload(struct s3_request *r, const struct s3_fields *record);
 /* Adds the headers for an object that is being read. */
 void s3_add_lock_headers(struct s3_request *r, const struct node *node);
 
-/* Enables versioning and object lock in the bucket that the request has just created, and deletes it again if that fails. */
+/* Enables versioning and object lock in the bucket that the request has just created. */
 int s3_lock_new_bucket(struct s3_request *r, uint64_t bucket);
