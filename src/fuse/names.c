@@ -20,6 +20,7 @@
 #include "fuse/write_origin.h"
 #include "fuse/xattr_limit.h"
 #include "namespace/s3_access.h"
+#include "namespace/xattr_cache.h"
 
 #define TRUNCATION_RETRY_NS (NS_PER_MS / 10)
 
@@ -574,8 +575,7 @@ static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t
         cluster_info_reply(req, size);
         return;
     }
-    if (strcmp(name, XATTR_S3_BUCKET_ACL_ALIAS) == 0)
-        name = XATTR_S3_BUCKET_ACL;
+    name = s3_xattr_unalias(name);
     if (xattr_name_refused(req, name)) /* This includes LINEAGE_XATTR, which describes directories that the caller may not reach. */
         return;
     op = fop_new(req, ino);
@@ -591,15 +591,17 @@ static void reply_list(void *arg, int status, const void *data, size_t len)
     const char *names = data;
     char *shown;
     size_t n = 0;
+    bool is_root;
 
-    if (status < 0 || len == 0 || !memmem(data, len, "trusted.", 8) || caller_is_root(caller_of(op->req))) {
+    if (status < 0 || len == 0 || !memmem(data, len, "trusted.", 8)) {
         reply_xattr(arg, status, data, len);
         return;
     }
+    is_root = caller_is_root(caller_of(op->req));
     shown = tc_malloc(len);
     for (size_t at = 0, size; at < len; at += size) {
         size = strnlen(names + at, len - at - 1) + 1;
-        if (strncmp(names + at, "trusted.", 8) != 0) {
+        if (is_root ? !xattr_is_s3_seal(names + at) : strncmp(names + at, "trusted.", 8) != 0) {
             memcpy(shown + n, names + at, size);
             n += size;
         }

@@ -2,8 +2,16 @@
 /* Implements s3_access.h. It does no I/O, so that the command-line tool and the gateway can share it. */
 #include "namespace/s3_access.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+
+#include "namespace/xattr_cache.h"
+
+#define ACL_FIELD "acl: "
+#define PUBLIC_LINE ACL_FIELD "public-read\n"
 
 struct s3_limits s3_limits_of(uint32_t mode, bool has_public_read, bool has_private, bool in_public_bucket)
 {
@@ -14,22 +22,83 @@ struct s3_limits s3_limits_of(uint32_t mode, bool has_public_read, bool has_priv
                               .withheld = closed ? ~mode & (S_IRWXG | S_IRWXO) : 0};
 }
 
+uint64_t s3_newest_grant(struct s3_grant_times times)
+{
+    const uint64_t granted = MAX(times.acl, times.policy);
+
+    return granted ? MAX(granted, times.unblocked) : 0;
+}
+
+/* Returns the offset of the first line that begins with @start, or @len. */
+static size_t find_line(const char *text, size_t len, const char *start)
+{
+    size_t at = 0;
+
+    while (at < len && (len - at < strlen(start) || memcmp(text + at, start, strlen(start)) != 0)) {
+        const char *end = memchr(text + at, '\n', len - at);
+
+        at = end ? (size_t)(end + 1 - text) : len;
+    }
+    return at;
+}
+
+static size_t remove_lines(char *text, size_t len, const char *start)
+{
+    for (size_t at = 0; (at += find_line(text + at, len - at, start)) < len;) {
+        const char *end = memchr(text + at, '\n', len - at);
+        const size_t next = end ? (size_t)(end + 1 - text) : len;
+
+        memmove(text + at, text + next, len - next);
+        len -= next - at;
+    }
+    return len;
+}
+
 size_t s3_record_withdraw(char *text, size_t len)
 {
-    static const char grant[] = "acl: public-read\n";
-    size_t kept = 0;
+    return remove_lines(text, len, PUBLIC_LINE);
+}
 
-    for (size_t at = 0; at < len;) {
-        const char *end = memchr(text + at, '\n', len - at);
-        size_t n = end ? (size_t)(end + 1 - text) - at : len - at;
+uint64_t s3_acl_withheld_until(const char *value)
+{
+    return strncmp(value, S3_WITHHELD, strlen(S3_WITHHELD)) == 0 ? strtoull(value + strlen(S3_WITHHELD), NULL, 10) : 0;
+}
 
-        if (n != strlen(grant) || memcmp(text + at, grant, n) != 0) {
-            memmove(text + kept, text + at, n);
-            kept += n;
-        }
-        at += n;
+uint64_t s3_record_withheld_until(const char *text, size_t len)
+{
+    const size_t at = find_line(text, len, ACL_FIELD S3_WITHHELD);
+    char line[S3_WITHHELD_LINE_MAX] = "";
+
+    if (at == len)
+        return 0;
+    memcpy(line, text + at, MIN(len - at, sizeof line - 1));
+    return s3_acl_withheld_until(line + strlen(ACL_FIELD));
+}
+
+size_t s3_record_limit(char *text, size_t len, size_t size, const struct s3_limits *limits)
+{
+    ASSERT(size >= S3_WITHHELD_LINE_MAX);
+    if (limits->not_public)
+        len = s3_record_withdraw(text, len);
+    if (limits->withheld_until <= s3_record_withheld_until(text, len) || find_line(text, len, PUBLIC_LINE) < len)
+        return len;
+    len = remove_lines(text, len, ACL_FIELD);
+    if (len > size - S3_WITHHELD_LINE_MAX || (len > 0 && text[len - 1] != '\n')) /* A gateway would ignore such a record. */
+        len = 0;
+    return len + (size_t)snprintf(text + len, size - len, ACL_FIELD S3_WITHHELD "%" PRIu64 "\n", limits->withheld_until);
+}
+
+const char *s3_xattr_unalias(const char *name)
+{
+    static const char *const readable[] = {XATTR_S3_BUCKET_ACL, S3_SEAL_PREFIX "acl", S3_SEAL_PREFIX "policy",
+                                           S3_SEAL_PREFIX "public-access-block"};
+    const bool is_alias = strncmp(name, S3_ALIAS_PREFIX, strlen(S3_ALIAS_PREFIX)) == 0;
+
+    for (size_t i = 0; is_alias && i < ARRAY_SIZE(readable); i++) {
+        if (strcmp(name + strlen(S3_ALIAS_PREFIX), readable[i] + strlen(S3_SETTING_PREFIX)) == 0)
+            return readable[i];
     }
-    return kept;
+    return name;
 }
 
 bool xattr_is_s3_setting(const char *name)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Support for the tests in which a bucket's settings, and the tags and ACLs of its objects, must survive a mirror or a restore."""
 import json
+import os
 import random
 
 from s3 import Client, S3Gateway, cors_rule, make_key, set_cors
@@ -75,6 +76,15 @@ def observe(client, bucket):
                       'acl': setting(path, 'acl'), 'tags': setting(path, 'tagging'),
                       'headers': [signed.headers[header] for header in ('Content-Type', 'x-amz-meta-color')]}
     return seen
+
+
+def activate_copy(client, bucket, directory):
+    """Checks that the grants and rules in the copy of a bucket have no effect, and activates them as the manual says."""
+    seen = observe(client, bucket)
+    assert not public_objects(seen) and seen['policy'][0] == seen['lifecycle'][0] == 404, seen
+    for name in os.listxattr(directory):
+        if name.startswith('trusted.tercet.s3.') and name.endswith('.origin'):
+            os.removexattr(directory, name)
 
 
 def public_objects(seen):

@@ -16,6 +16,7 @@
 #include "cli/files/rollback.h"
 #include "cli/helpers.h"
 #include "cli/mount/mount_path.h"
+#include "cli/mount/mount_request.h"
 #include "fuse/control.h"
 
 struct restore {
@@ -41,6 +42,19 @@ static int saved_open(const struct restore *c)
     return -ENOENT;
 }
 
+/* An ancestor can have a snapshot of the same name, and the earlier time publishes less. */
+static uint64_t saved_time(const struct restore *c)
+{
+    struct snapshot_cursor cursor = {.fd = c->r.live};
+    uint64_t made = 0;
+
+    for (const struct snapshot_item *s; (s = snapshot_next(&cursor));) {
+        if (s->name.n == strlen(c->name) && memcmp(s->name.p, c->name, s->name.n) == 0)
+            made = made ? MIN(made, s->made) : s->made;
+    }
+    return made;
+}
+
 static int open_all(struct restore *c)
 {
     char snapdir[NAME_MAX + 1], *path = mount_snapshot_path(c->cli, c->r.path, c->name);
@@ -63,6 +77,7 @@ static int open_all(struct restore *c)
     if (c->r.saved < 0)
         return cli_fail(c->cli, failure_of(c->r.saved), "%s: cannot open snapshot %s: %s", cli_quote(c->r.path), cli_quote(c->name),
                         strerror(-c->r.saved));
+    c->r.saved_at = saved_time(c);
     return 0;
 }
 

@@ -324,13 +324,18 @@ static int restore(struct mount_history *v, const char *path, bool json)
         return cli_fail(cli, FAIL_REFUSED, "%s: the current version would be lost, because the trash is disabled for %s; rename the file "
                         "first, or see tercet trash keep", cli_quote(path), cli_quote(v->dir));
     r = restore_limits_find(v->fd, v->rest, S_IFREG | 0777, &v->limits);
+    if (r == 0 && version_place_of(one)->snapshot)
+        r = restore_limits_withhold(&v->limits, v->fd, one->at);
     if (r < 0)
         return cli_fail_on(cli, path, -r);
     /* In place, the version would have its own ACL and mode for a moment. */
-    if (!there || v->limits.object.is_private || v->limits.object.withheld || !replace_in_place(v, path, one->it, &r))
+    if (!there || v->limits.object.is_private || v->limits.object.withheld || v->limits.object.withheld_until ||
+        !replace_in_place(v, path, one->it, &r))
         r = bring_back(v, path, one);
     if (r == 0)
         keep_in_bucket(v, path);
+    if (r == 0 && restore_limits_withheld_note(&v->limits, path))
+        cli_note(cli, "%s %s", cli_quote(path), restore_limits_withheld_note(&v->limits, path));
     saved = mount_history_path(v, one->it);
     journal = r == 0 && saved ? active_journal(AT_FDCWD, saved) : NULL;
     if (journal)

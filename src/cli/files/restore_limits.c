@@ -22,6 +22,13 @@ static bool has_public_read(const char *path)
     return n > 0 && s3_record_withdraw(buffer[0], (size_t)n) != (size_t)n;
 }
 
+static uint64_t withheld_until(const char *path)
+{
+    ssize_t n = getxattr(path, XATTR_S3_RECORD, buffer[0], XATTR_SIZE_MAX);
+
+    return n > 0 ? s3_record_withheld_until(buffer[0], (size_t)n) : 0;
+}
+
 /* Returns 1, 0 or an error. Unlike reading an attribute, listing it needs no permission. */
 static int has_xattr(const char *path, const char *name)
 {
@@ -35,15 +42,51 @@ static int has_xattr(const char *path, const char *name)
 }
 
 /* Returns 1, 0 or an error. Root does not need the alias, which mounts of release 0.3.0 lack. */
-static int has_bucket_acl(const char *path)
+static int has_bucket_acl(const char *path, void *arg TC_UNUSED)
 {
     if (getxattr(path, geteuid() == 0 ? XATTR_S3_BUCKET_ACL : XATTR_S3_BUCKET_ACL_ALIAS, NULL, 0) >= 0)
         return 1;
     return errno == ENODATA || errno == EOPNOTSUPP ? 0 : -errno;
 }
 
-/* Returns 1 if the directory @start in @dir, or one above it on the device @dev, is a public bucket; otherwise 0 or an error. */
-static int in_public_bucket(int dir, const char *start, dev_t dev)
+/* The time in a seal (DISK_FORMAT.md), or 0. @alias is its name. */
+static int read_seal_time(const char *path, const char *alias, uint64_t *out)
+{
+    ssize_t n = getxattr(path, geteuid() == 0 ? s3_xattr_unalias(alias) : alias, buffer[0], XATTR_SIZE_MAX - 1);
+
+    buffer[0][MAX(n, 0)] = '\0';
+    *out = strtoull(buffer[0], NULL, 10);
+    return n >= 0 || errno == ENODATA || errno == EOPNOTSUPP ? 0 : -errno;
+}
+
+static int read_grant_times(const char *path, struct s3_grant_times *out)
+{
+    int r = read_seal_time(path, S3_ALIAS_PREFIX "seal.acl", &out->acl);
+
+    r = r < 0 ? r : read_seal_time(path, S3_ALIAS_PREFIX "seal.policy", &out->policy);
+    return r < 0 || !(out->acl || out->policy) ? r : read_seal_time(path, S3_ALIAS_PREFIX "seal.public-access-block", &out->unblocked);
+}
+
+static int note_newest_grant(const char *path, void *arg)
+{
+    struct s3_grant_times times = {0};
+    uint64_t *newest = arg;
+    int r = read_grant_times(path, &times);
+
+    *newest = MAX(*newest, s3_newest_grant(times));
+    return r;
+}
+
+static int has_grant_of_unknown_age(const char *path, void *arg TC_UNUSED)
+{
+    struct s3_grant_times times = {0};
+
+    (void)read_grant_times(path, &times);
+    return (!times.acl && has_bucket_acl(path, NULL) > 0) || (!times.policy && getxattr(path, S3_SETTING_PREFIX "policy", NULL, 0) >= 0);
+}
+
+/* Calls @visit for the directory @start in @dir and for those above it on the device @dev, until it returns something other than 0. */
+static int visit_ancestors(int dir, const char *start, dev_t dev, int (*visit)(const char *path, void *arg), void *arg)
 {
     int fd = openat(dir, start, O_PATH | O_CLOEXEC), r = 0;
     char path[FD_PATH_MAX];
@@ -57,7 +100,7 @@ static int in_public_bucket(int dir, const char *start, dev_t dev)
         r = fd < 0 || fstat(fd, &st) < 0 ? -EIO : 0;
         if (r < 0 || st.st_dev != dev || st.st_ino == below)
             break;
-        r = has_bucket_acl(fd_path(fd, path));
+        r = visit(fd_path(fd, path), arg);
         fd = openat(child, "..", O_PATH | O_CLOEXEC);
         (void)close(child);
     }
@@ -88,10 +131,43 @@ int restore_limits_find(int dir, const char *name, mode_t saved_mode, struct res
         return 0;
     is_private = has_xattr(entry_path(dir, name, path), XATTR_S3_PRIVATE);
     if (saved_mode & s3_limits_of(is.st_mode, false, false, true).withheld)
-        in_bucket = in_public_bucket(dir, *name ? "." : "..", is.st_dev);
+        in_bucket = visit_ancestors(dir, *name ? "." : "..", is.st_dev, has_bucket_acl, NULL);
     *out = (struct restore_limits){.object = s3_limits_of(is.st_mode, has_public_read(path), is_private > 0, in_bucket > 0),
                                    .replaces = true, .is_left_alone = S_ISDIR(saved_mode) ? xattr_is_s3_setting : NULL};
+    out->object.withheld_until = S_ISREG(saved_mode) ? withheld_until(path) : 0;
     return is_private < 0 ? is_private : MIN(in_bucket, 0);
+}
+
+int restore_limits_withhold(struct restore_limits *l, int dir, uint64_t saved_at)
+{
+    static struct {
+        dev_t dev;
+        ino_t ino;
+        uint64_t granted;
+    } last; /* A rollback asks for each file of a directory. */
+    struct stat st;
+
+    if (fstat(dir, &st) < 0)
+        return -errno;
+    if (st.st_dev != last.dev || st.st_ino != last.ino) {
+        uint64_t granted = 0;
+        int r = visit_ancestors(dir, ".", st.st_dev, note_newest_grant, &granted);
+
+        if (r < 0)
+            return r;
+        last = (typeof(last)){st.st_dev, st.st_ino, granted};
+    }
+    l->withholds = last.granted > saved_at;
+    if (l->withholds)
+        l->object.withheld_until = MAX(l->object.withheld_until, last.granted);
+    return 0;
+}
+
+int restore_limits_prepare(const struct restore_limits *l, int fd)
+{
+    size_t n = s3_record_limit(buffer[0], 0, XATTR_SIZE_MAX, &l->object);
+
+    return n > 0 && fsetxattr(fd, XATTR_S3_RECORD, buffer[0], n, 0) < 0 ? -errno : 0;
 }
 
 ssize_t restore_limits_xattr(const struct restore_limits *l, const char *path, const char *name, char *value)
@@ -109,16 +185,21 @@ ssize_t restore_limits_xattr(const struct restore_limits *l, const char *path, c
         if (acl_check(acl) == 0)
             acl_chmod((uint8_t *)value, (size_t)n, acl_to_mode(acl, &(bool){false}) & ~l->object.withheld);
     }
-    return n > 0 && l->object.not_public && strcmp(name, XATTR_S3_RECORD) == 0 ? (ssize_t)s3_record_withdraw(value, (size_t)n) : n;
+    if (strcmp(name, XATTR_S3_RECORD) == 0 && (n > 0 || (l->object.withheld_until && (n == 0 || errno == ENODATA))))
+        return (ssize_t)s3_record_limit(value, (size_t)MAX(n, 0), XATTR_SIZE_MAX, &l->object);
+    return n;
 }
 
 static int limit_file(const struct restore_limits *l, const char *path, mode_t mode)
 {
-    int has_record = l->object.not_public ? has_xattr(path, XATTR_S3_RECORD) : 0;
+    int has_record = l->object.not_public || l->object.withheld_until ? has_xattr(path, XATTR_S3_RECORD) : 0;
     ssize_t n = has_record > 0 ? getxattr(path, XATTR_S3_RECORD, buffer[0], XATTR_SIZE_MAX) : has_record;
-    size_t kept = n > 0 ? s3_record_withdraw(buffer[0], (size_t)n) : 0;
+    size_t len;
 
-    if (n < 0 || (kept != (size_t)n && setxattr(path, XATTR_S3_RECORD, buffer[0], kept, 0) < 0))
+    if (n < 0)
+        return -errno;
+    len = s3_record_limit(memcpy(buffer[1], buffer[0], (size_t)n), (size_t)n, XATTR_SIZE_MAX, &l->object);
+    if ((len != (size_t)n || memcmp(buffer[0], buffer[1], len) != 0) && setxattr(path, XATTR_S3_RECORD, buffer[1], len, 0) < 0)
         return -errno;
     if ((mode & l->object.withheld) && chmod(path, mode & 07777 & ~l->object.withheld) < 0)
         return -errno;
@@ -164,11 +245,18 @@ const char *restore_limits_exposure(int live, bool is_top)
     char path[FD_PATH_MAX];
     struct stat st;
 
-    if (has_bucket_acl(fd_path(live, path)) > 0 || getxattr(path, S3_SETTING_PREFIX "policy", NULL, 0) >= 0)
+    if (has_grant_of_unknown_age(fd_path(live, path), NULL))
         return "keeps its present S3 bucket settings, whose ACL or policy can publish the deleted files that return";
-    if (is_top && fstat(live, &st) == 0 && in_public_bucket(live, "..", st.st_dev) > 0)
-        return "is in an S3 bucket whose ACL can publish the deleted files that return";
+    if (is_top && fstat(live, &st) == 0 && visit_ancestors(live, "..", st.st_dev, has_grant_of_unknown_age, NULL) > 0)
+        return "is in an S3 bucket whose ACL or policy can publish the deleted files that return";
     return NULL;
+}
+
+const char *restore_limits_withheld_note(const struct restore_limits *l, const char *path)
+{
+    return l->withholds && (l->object.not_public || !has_public_read(path))
+               ? "is withheld from unsigned S3 requests, because the bucket's ACL or policy is newer; put that again to publish it"
+               : NULL;
 }
 
 const char *restore_limits_note(const struct restore_limits *l, int saved, const struct stat *was, int live)
@@ -185,5 +273,5 @@ const char *restore_limits_note(const struct restore_limits *l, int saved, const
         return "was deleted, and returns without the S3 ACL public-read; set that again if it still applies";
     if (was_public ? l->object.not_public : l->object.is_private && has_xattr(path, XATTR_S3_PRIVATE) == 0)
         return "keeps its present S3 ACL, because the earlier one could make it public";
-    return NULL;
+    return restore_limits_withheld_note(l, path);
 }

@@ -13,6 +13,7 @@
 struct restore_limits {
     struct s3_limits object;
     bool replaces;                            /* The name exists at present. */
+    bool withholds;                           /* The bucket has a grant that is newer than the version. */
     bool (*is_left_alone)(const char *xattr); /* optional; such an attribute is neither compared, copied nor removed */
 };
 
@@ -21,11 +22,17 @@ struct restore_limits {
  * for that directory itself. A @dir of -1 has yet to be created.
  */
 TC_MUST_CHECK int restore_limits_find(int dir, const char *name, mode_t saved_mode, struct restore_limits *out);
+/* Adds the limit for a regular file that returns from the time @saved_at into the directory @dir, or into a new one below it. */
+TC_MUST_CHECK int restore_limits_withhold(struct restore_limits *l, int dir, uint64_t saved_at);
+/* Withholds the new, empty file @fd if @l asks for that, because a policy would cover even its temporary name. */
+TC_MUST_CHECK int restore_limits_prepare(const struct restore_limits *l, int fd);
 /* Like getxattr(2) with XATTR_SIZE_MAX, but returns the value that the restored copy of @path gets. */
 ssize_t restore_limits_xattr(const struct restore_limits *l, const char *path, const char *name, char *value);
 /* Imposes the limits on the file @name in @dir, which the metadata cluster has restored. */
 TC_MUST_CHECK int restore_limits_apply(const struct restore_limits *l, int dir, const char *name);
-/* A warning if the present directory @live is a public bucket or, with @is_top, lies in one. Otherwise NULL. */
+/* A warning if the present directory @live is a bucket with a grant of unknown age or, with @is_top, lies in one. Otherwise NULL. */
 const char *restore_limits_exposure(int live, bool is_top);
+/* What the user should know if the restored file @path has been withheld, or NULL. */
+const char *restore_limits_withheld_note(const struct restore_limits *l, const char *path);
 /* What the user should know about the S3 access of the restored @saved, or NULL. @live is the present directory, or -1. */
 const char *restore_limits_note(const struct restore_limits *l, int saved, const struct stat *was, int live);

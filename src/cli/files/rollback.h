@@ -19,6 +19,7 @@ struct rollback {
     struct context *context; /* It is connected only if a quota has to be set. */
     const char *path;  /* of the live directory, for messages */
     int saved, live;   /* descriptors of the directory in the snapshot and of the live one */
+    uint64_t saved_at; /* when the snapshot was taken; 0 if that is unknown */
     bool dry_run;
     /* A dry run calls this for each change that it would make. */
     void (*planned)(struct rollback *r, const char *action, const char *path);

@@ -347,14 +347,30 @@ static int slot_fill(struct run *x, struct slot *s, int from_dir, const struct p
     return 0;
 }
 
+/* The limits for a file that is put into the slot. A dry run has not created the missing directories above that. */
+static int slot_limits(struct run *x, const struct slot *s, struct restore_limits *out)
+{
+    const struct walk_level *l = walk_here(&x->walk);
+    int r = restore_limits_find(s->is && x->kind != PASS_PLAN ? l->fd[LIVE] : -1, s->name, s->was->st_mode, out);
+
+    while (l > x->walk.levels && l->fd[LIVE] < 0)
+        l--;
+    if (r < 0 || x->kind == PASS_PLAN || !S_ISREG(s->was->st_mode))
+        return r;
+    return restore_limits_withhold(out, l->fd[LIVE] < 0 ? x->r->live : l->fd[LIVE], x->r->saved_at);
+}
+
 /* If the file in the slot is private, so becomes the existing file @name in @dir that is about to take its place. */
 static int pass_on_privacy(struct run *x, const struct slot *s, int dir, const char *name)
 {
     struct restore_limits limits;
-    int r = restore_limits_find(s->is && x->kind != PASS_PLAN ? here(x, LIVE) : -1, s->name, s->was->st_mode, &limits);
+    int r = slot_limits(x, s, &limits);
+    const bool is_private = limits.object.is_private || limits.object.withheld;
 
-    if (r < 0 || (!limits.object.is_private && !limits.object.withheld))
+    if (r < 0 || (!is_private && !limits.withholds))
         return r;
+    if (!is_private) /* It keeps its own ACL. */
+        limits = (struct restore_limits){.object.withheld_until = limits.object.withheld_until, .replaces = true, .withholds = true};
     run_note_limits(x, s->name, s->was, &limits);
     return is_real(x) ? restore_limits_apply(&limits, dir, name) : 0;
 }
@@ -478,7 +494,7 @@ static void slot_restore(struct run *x, struct slot *s, const struct match *m)
 {
     char what[VERSION_STEP_MAX + 32];
     uint64_t ino = 0;
-    int r = x->kind == PASS_PLAN ? 0 : restore_limits_find(s->is ? here(x, LIVE) : -1, s->name, s->was->st_mode, &s->limits);
+    int r = x->kind == PASS_PLAN ? 0 : slot_limits(x, s, &s->limits);
 
     if (!m)
         plan_growth(x, s);

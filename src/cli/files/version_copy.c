@@ -205,7 +205,7 @@ static int copy_regular(int from, const struct stat *st, int dir, const char *na
     char path[FD_PATH_MAX];
     int in = open(fd_path(from, path), O_RDONLY | O_CLOEXEC);
     int out = in < 0 ? -1 : openat(dir, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    int r = out < 0 ? -errno : 0;
+    int r = out < 0 ? -errno : restore_limits_prepare(limits, out);
 
     if (r == 0 && geteuid() != 0) /* Fail before the data is copied. Root hands the file over only when its content is final. */
         r = copy_owner(out, st, step);

@@ -8,5 +8,7 @@
 
 /* Finds the limits that @present, whose ino may be 0, imposes. @at is its path, or NULL if the replacement gets its mode anyway. */
 int replacement_limits_find(struct request *rq, const struct pathfs_path *at, const struct node *present, struct s3_limits *out);
+/* Adds the limit for a version from the snapshot @name of the directory of @at, if the bucket has a newer grant. */
+int replacement_limits_withhold(struct request *rq, const struct pathfs_path *at, const char *name, struct s3_limits *limits);
 /* Imposes them on the replacement @ino, before that gets the name. */
 int replacement_limits_apply(struct fiber *f, uint64_t ino, const struct s3_limits *limits);

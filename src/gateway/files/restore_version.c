@@ -68,11 +68,16 @@ int files_restore_version(struct request *rq, const struct path *path)
     if (r < 0)
         return r;
     r = files_resolve(rq, path, PATHFS_OPTIONAL, &current);
-    if (r < 0)
-        return failure_is_temporary(r) ? r : replace_by_copy(rq, path, &version.node, &limits);
+    if (r < 0) {
+        r = failure_is_temporary(r) ? r : files_resolve(rq, path, PATHFS_PARENT, &current);
+        r = r < 0 ? r : replacement_limits_withhold(rq, &current, snapshot->names[0], &limits);
+        return r < 0 ? r : replace_by_copy(rq, path, &version.node, &limits);
+    }
     r = upload_check_target(rq->x, &current.node);
     r = r < 0 || !current.node.ino ? r : replacement_limits_find(rq, &current, &current.node, &limits);
-    if (r < 0 || limits.is_private || (version.node.mode & limits.withheld) || !replace_in_place(rq, &current, &version.node))
+    r = r < 0 ? r : replacement_limits_withhold(rq, &current, snapshot->names[0], &limits);
+    if (r < 0 || limits.is_private || limits.withheld_until || (version.node.mode & limits.withheld) ||
+        !replace_in_place(rq, &current, &version.node))
         return r < 0 ? r : replace_by_copy(rq, path, &version.node, &limits);
     exchange_empty(rq->x, 204);
     return 0;

@@ -69,7 +69,7 @@ static bool has_plain_acl(struct slice record)
             if (!stop || ++lines > 1 || (size_t)(stop - at) - prefix - 1 >= S3_ACL_MAX)
                 return false;
             for (const char *c = at + prefix; c < stop; c++) {
-                if ((*c < 'a' || *c > 'z') && *c != '-')
+                if ((*c < 'a' || *c > 'z') && (*c < '0' || *c > '9') && *c != '-' && *c != ' ')
                     return false;
             }
         }

@@ -500,6 +500,7 @@ def s3_buckets(c):
             os.rename(bucket, c.top + '/original')
             os.mkdir(bucket)
             sh("rsync -aHAXS --numeric-ids --modify-window=-1 -f '-x system.*' -f '-x trusted.SGI_ACL_*' %s/ %s/" % (copy, bucket))
+            s3_settings.activate_copy(client, 'site', bucket)
             s3_settings.check(client, 'site', expected)
             sh('rm -r ' + bucket)
             os.rename(c.top + '/original', bucket)

@@ -7,6 +7,7 @@ import shutil
 import struct
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import suite
 from cluster import Cluster, need_fuse, need_root, program, wait_until
@@ -18,6 +19,8 @@ suite.declare('ram')
 
 FILES = ('open', 'plain', 'by-acl', 'by-bucket', 'chmod')
 SETTING = 'trusted.tercet.s3.'
+BLOCK = ('<PublicAccessBlockConfiguration><IgnorePublicAcls>true</IgnorePublicAcls><RestrictPublicBuckets>true</RestrictPublicBuckets>'
+         '</PublicAccessBlockConfiguration>')
 RULES = '<LifecycleConfiguration><Rule><Status>Enabled</Status><Expiration><Days>9</Days></Expiration></Rule></LifecycleConfiguration>'
 
 
@@ -65,8 +68,64 @@ def copied_buckets(r: Rig) -> None:
     assert not has_rules(r.b, 'by-rsync') and public(r, 'by-rsync') == ['open', 'plain']
 
     shell(r.mount + '/s3', 'mv logs renamed; mv by-clone logs')
-    for bucket in 'renamed', 'logs':
-        assert has_rules(r.b, bucket) and public(r, bucket) == ['open', 'plain']
+    assert has_rules(r.b, 'renamed') and public(r, 'renamed') == ['open', 'plain']
+    assert not has_rules(r.b, 'logs') and not public(r, 'logs')
+
+
+def grant(r: Rig, bucket: str, kind: str, keys: str = '*') -> None:
+    if kind == 'acl':
+        set_acl(r, '/' + bucket, 'public-read')
+    else:
+        put_setting(r.a, '/' + bucket, 'policy', json.dumps({'Statement': [
+            {'Effect': 'Allow', 'Principal': '*', 'Action': 's3:GetObject', 'Resource': f'arn:aws:s3:::{bucket}/{keys}'}]}))
+
+
+@suite.case
+def older_copies(r: Rig) -> None:
+    """Nothing that root copies to a bucket's path brings back what has been revoked."""
+    for i, command in enumerate(('cp -a ../saved/{0}/. {0}', 'rsync -aX {0}/.snapshots/old/ {0}/',
+                                 'mv {0} ../{0}; cp -a ../saved/{0} {0}')):
+        for revoked in 'deleted', 'narrowed', 'blocked':
+            bucket = f'{revoked}-{i}'
+            top = r.bucket(bucket)
+            r.a.put(f'/{bucket}/f')
+            put_setting(r.a, '/' + bucket, 'lifecycle', RULES)
+            for kind in 'acl', 'policy':
+                grant(r, bucket, kind)
+            shell(top, 'mkdir -p .snapshots/old ../../saved; cp -a "$PWD" ../../saved')
+            r.a.request('DELETE', '/' + bucket, query={'lifecycle': ''}).expect(204)
+            if revoked == 'blocked':
+                put_setting(r.a, '/' + bucket, 'publicAccessBlock', BLOCK)
+            else:
+                set_acl(r, '/' + bucket, 'private')
+                grant(r, bucket, 'policy', 'other/*')
+            if revoked == 'deleted':
+                r.a.request('DELETE', '/' + bucket, query={'policy': ''}).expect(204)
+            shell(r.mount + '/s3', command.format(bucket))
+            assert not public(r, bucket) and not has_rules(r.b, bucket), bucket
+            r.a.request('DELETE', '/' + bucket, query={'publicAccessBlock': ''}).expect(204)
+            grant(r, bucket, 'policy')
+            assert public(r, bucket) == ['f'] and not has_rules(r.b, bucket), bucket
+
+
+@suite.case
+def concurrent_policies(r: Rig) -> None:
+    """A policy that is being replaced stays in force, whichever request wins."""
+    def replace(client: Client, sid: str) -> None:
+        for i in range(15):
+            put_setting(client, '/busy', 'policy', json.dumps({'Statement': [
+                {'Sid': f'{sid}{i}', 'Effect': 'Allow', 'Principal': '*', 'Action': 's3:GetObject', 'Resource': 'arn:aws:s3:::busy/*'}]}))
+
+    r.bucket('busy')
+    r.a.put('/busy/f')
+    grant(r, 'busy', 'policy')
+    with ThreadPoolExecutor() as pool:
+        writer = pool.submit(replace, r.a, 'alone')
+        while not writer.done():
+            r.b.send('GET', '/busy/f').expect()
+        for future in writer, pool.submit(replace, r.a, 'a'), pool.submit(replace, r.b, 'b'):
+            future.result()
+    assert public(r, 'busy') == ['f']
 
 
 @suite.case
@@ -285,10 +344,51 @@ def moved_and_linked(r: Rig) -> None:
 def published_after_the_snapshot(r: Rig) -> None:
     top = r.bucket('opened')
     shell(top, 'mkdir d; touch d/secret; mkdir .snapshots/outer d/.snapshots/inner; rm d/secret')
-    for acl in 'private', 'public-read':
-        set_acl(r, '/opened', acl)
+    for state in 'private', 'unsealed', 'sealed':
+        if state == 'unsealed':  # as an older gateway stores it
+            os.setxattr(top, SETTING + 'acl', b'public-read')
+        elif state == 'sealed':
+            set_acl(r, '/opened', 'public-read')
         for target in (top, 'outer'), (top + '/d', 'inner'):
-            assert r.cluster.tercet('snapshot', 'restore', '--dry-run', *target).stdout.count('can publish') == (acl != 'private')
+            output = r.cluster.tercet('snapshot', 'restore', '--dry-run', *target).stdout
+            assert (output.count('can publish'), output.count('is withheld')) == (state == 'unsealed', state == 'sealed'), output
+
+
+@suite.case
+def withheld_from_a_snapshot(r: Rig) -> None:
+    os.chmod(r.cluster.dir, 0o755)
+    tercet, keys = shutil.copy(program('tercet'), r.cluster.dir), ['d/rollback', 'http', 'moved', 'replaced', 'versions']
+    for kind in 'acl', 'policy':
+        bucket = 'withheld-' + kind
+        top = r.bucket(bucket)
+        for key in 'kept', *keys[1:]:
+            r.a.put(f'/{bucket}/{key}', b'secret', content_type='text/x-old')
+        shell(top, 'mkdir d; echo secret >d/rollback; chown -R 1000:1000 .; mkdir .snapshots/before; rm -r d http versions; '
+                   'mkdir -m 700 closed; chown 1000 closed; mv moved closed')
+        r.a.put(f'/{bucket}/replaced', b'harmless')
+        grant(r, bucket, kind)
+        assert r.gateways[0].request('POST', f'/files/s3/{bucket}/http?version=before')[0] == 201
+        output = subprocess.run(['sh', '-ec', '"$0" versions versions --restore=before; "$0" snapshot restore . before', tercet], cwd=top,
+                                user=1000, group=1000, check=True, timeout=120, stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout
+        assert output.count(b'is withheld') == 4 and public(r, bucket) == ['kept'], output
+        assert r.b.keys(bucket) == sorted(['kept', *keys]) and r.b.head(f'/{bucket}/versions')['Content-Type'] == 'text/x-old'
+        assert json.loads(r.cluster.tercet('snapshot', 'restore', '--json', top, 'before').stdout)['restored'] == 0
+        check_withheld(r, bucket, kind, ['kept'], keys)
+        shell(top, 'mkdir .snapshots/after; rm http')
+        assert 'is withheld' not in r.cluster.tercet('snapshot', 'restore', top, 'after').stdout and 'http' in public(r, bucket)
+
+
+def check_withheld(r: Rig, bucket: str, kind: str, readable: list[str], withheld: list[str]) -> None:
+    """Only a new upload, an object's own ACL or a repeated grant publishes the objects."""
+    assert public(r, bucket) == readable, (bucket, public(r, bucket))
+    copied, uploaded, published = (f'/{bucket}/{key}' for key in withheld[:3])
+    assert b'AllUsers' not in r.b.request('GET', copied, query={'acl': ''}).expect().body
+    r.a.put(copied, x_amz_copy_source=copied, x_amz_metadata_directive='REPLACE', x_amz_tagging_directive='REPLACE')
+    r.a.put(uploaded, b'new')
+    set_acl(r, published, 'public-read')
+    assert public(r, bucket) == sorted(readable + withheld[1:3])
+    grant(r, bucket, kind)
+    assert public(r, bucket) == sorted(readable + withheld)
 
 
 @suite.case
@@ -340,6 +440,8 @@ def refused_requests(r: Rig) -> None:
 CASES = [
     refused_requests,
     copied_buckets,
+    older_copies,
+    concurrent_policies,
     lost_attributes,
     closed_bucket_directory,
     released_settings,
@@ -352,6 +454,7 @@ CASES = [
     restored_by_a_user,
     moved_and_linked,
     published_after_the_snapshot,
+    withheld_from_a_snapshot,
     deleted_repeatedly,
 ]
 

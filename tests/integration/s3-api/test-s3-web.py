@@ -198,6 +198,7 @@ def settings_survive(r):
 
     os.rename(top, r.mount + '/original')
     c.tercet('clone', r.mount + '/s3/.snapshots/first/site', top)
+    s3_settings.activate_copy(r.b, 'site', top)
     s3_settings.check(r.b, 'site', first)
 
     shutil.rmtree(top)

@@ -45,7 +45,7 @@ int s3_modes_allow(const struct s3_resolved *t, const struct s3_object *o, bool 
     int status;
 
     *out = grant(t, o, S_IRWXO);
-    if (*out || o->record.n == 0)
+    if (*out || o->record.n == (s3_field(&o->record, "acl") ? 1 : 0)) /* A restore can add that field to any file. */
         return 0;
     status = inherited_mode(t, &usual);
     *out = status == 0 && grant(t, o, usual | at_upload);

@@ -1,13 +1,40 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements origin.h. An origin is the text "INODE-BTIME PATH". A malformed one matches no bucket. */
+/*
+ * Implements origin.h. An origin is the text "INODE-BTIME -", and a seal is "TIME INODE-BTIME SUM SUM". Malformed ones match no bucket.
+ *
+ * A setting and its seal cannot change together, so the seal accepts both values meanwhile:
+ *
+ *   seal the old and the new value ──► origin ──► setting ──► seal the new value ──► is it still the setting?
+ *                                                    ▲────────── another request has stored its own ──────┘
+ */
 #include "gateway/s3/buckets/origin.h"
 
 #include <inttypes.h>
+#include <sys/xattr.h>
 
-static const enum s3_setting origins[S3_SETTINGS] = {
-    [S3_SETTING_ACL] = S3_SETTING_ACL_ORIGIN,
-    [S3_SETTING_OBJECT_ACLS] = S3_SETTING_OBJECT_ACLS_ORIGIN,
-    [S3_SETTING_LIFECYCLE] = S3_SETTING_LIFECYCLE_ORIGIN,
+#include "client/clock.h"
+#include "gateway/s3/protocol/crc.h"
+#include "gateway/s3/protocol/errors.h"
+#include "gateway/s3/protocol/fields.h"
+
+#define ATTEMPTS_MAX 100
+#define TIME_DIGITS 20 /* A seal keeps its length, because attributes cannot grow while the disks are full. */
+
+static const struct {
+    enum s3_setting origin, seal;
+} guards[S3_SETTINGS] = {
+    [S3_SETTING_ACL] = {S3_SETTING_ACL_ORIGIN, S3_SETTING_ACL_SEAL},
+    [S3_SETTING_OBJECT_ACLS] = {S3_SETTING_OBJECT_ACLS_ORIGIN, S3_SETTING_OBJECT_ACLS_SEAL},
+    [S3_SETTING_LIFECYCLE] = {S3_SETTING_LIFECYCLE_ORIGIN, S3_SETTING_LIFECYCLE_SEAL},
+    [S3_SETTING_POLICY] = {S3_SETTING_POLICY_ORIGIN, S3_SETTING_POLICY_SEAL},
+    [S3_SETTING_PUBLIC_BLOCK] = {.seal = S3_SETTING_PUBLIC_BLOCK_SEAL},
+};
+
+/* What a bucket has stored for one setting. Each text may be NULL. */
+struct stored {
+    const char *text, *origin;
+    const char *seal; /* only if it is this directory's */
+    bool is_own;      /* The text, or its absence, is a gateway's doing. */
 };
 
 const char *s3_bucket_path(struct fiber *f, const struct s3 *s3, const struct s3_bucket *b)
@@ -21,65 +48,154 @@ const char *s3_bucket_path(struct fiber *f, const struct s3 *s3, const struct s3
     return fiber_own(f, tc_asprintf("%.*s%s/%s/", (int)len, root, home, b->name));
 }
 
-/* The creation time tells the directory from one with the same inode number in another cluster. */
-static const char *origin_of(struct fiber *f, const struct s3 *s3, const struct s3_bucket *b)
+/* The creation time tells the directory from one with the same inode number in another cluster. The result ends with a space. */
+static const char *identity_of(struct fiber *f, const struct s3_bucket *b)
 {
-    return fiber_own(f, tc_asprintf("%" PRIu64 "-%" PRIu64 " %s", b->dir->file, b->dir->btime, s3_bucket_path(f, s3, b)));
+    return fiber_own(f, tc_asprintf("%" PRIu64 "-%" PRIu64 " ", b->dir->file, b->dir->btime));
 }
 
-static bool matches(const char *stored, const char *own)
+static const char *sum_of(struct fiber *f, const char *text)
 {
-    size_t identity = strcspn(own, " ");
-
-    return strncmp(stored, own, identity + 1) == 0 || strcmp(stored + strcspn(stored, " "), own + identity) == 0;
+    return fiber_own(f, tc_asprintf("%c%016" PRIx64, text ? '+' : '-', text ? s3_crc_add(S3_CRC_64_NVME, 0, text, strlen(text)) : 0));
 }
 
-/* The origin is read first, because a copied setting is deleted before its origin is replaced. */
-int s3_own_setting_get(struct fiber *f, struct s3 *s3, const struct s3_bucket *b, enum s3_setting which, const char **ret_text)
+static const char *seal_of(struct fiber *f, const struct s3_bucket *b, uint64_t time, const char *text, const char *other)
 {
-    const char *stored;
+    return fiber_own(f, tc_asprintf("%0*" PRIu64 " %s%s %s", TIME_DIGITS, time, identity_of(f, b), sum_of(f, text), sum_of(f, other)));
+}
+
+static uint64_t time_of(const struct stored *s)
+{
+    return s->seal ? strtoull(s->seal, NULL, 10) : 0;
+}
+
+static bool origin_matches(struct fiber *f, const struct s3 *s3, const struct s3_bucket *b, const char *origin)
+{
+    const char *space = strchr(origin, ' ');
+
+    return s3_starts_with(origin, identity_of(f, b)) || (space && strcmp(space + 1, s3_bucket_path(f, s3, b)) == 0);
+}
+
+/* The setting is read last, because a copied one is deleted before its origin is replaced. */
+static int load(struct fiber *f, struct s3 *s3, const struct s3_bucket *b, enum s3_setting which, struct stored *out)
+{
     int status;
 
-    ASSERT(origins[which]);
-    *ret_text = NULL;
-    status = s3_setting_get(f, s3, b->dir, origins[which], &stored);
-    if (status != 0 || (stored && !matches(stored, origin_of(f, s3, b))))
+    ASSERT(guards[which].seal);
+    *out = (struct stored){0};
+    status = s3_setting_get(f, s3, b->dir, guards[which].seal, &out->seal);
+    if (status == 0 && guards[which].origin)
+        status = s3_setting_get(f, s3, b->dir, guards[which].origin, &out->origin);
+    status = status ? status : s3_setting_get(f, s3, b->dir, which, &out->text);
+    if (status != 0)
         return status;
-    return s3_setting_get(f, s3, b->dir, which, ret_text);
+    if (out->seal && (strlen(out->seal) <= TIME_DIGITS || !s3_starts_with(out->seal + TIME_DIGITS + 1, identity_of(f, b))))
+        out->seal = NULL;
+    out->is_own = out->seal ? strstr(out->seal, sum_of(f, out->text)) != NULL
+                            : !out->text || !out->origin || origin_matches(f, s3, b, out->origin);
+    return 0;
 }
 
-static int record_origin(struct fiber *f, struct s3 *s3, const struct s3_bucket *b, enum s3_setting which)
+int s3_own_setting_load(struct fiber *f, struct s3 *s3, const struct s3_bucket *b, enum s3_setting which, struct s3_own_setting *out)
 {
-    const char *stored, *own = origin_of(f, s3, b);
-    int status = s3_setting_get(f, s3, b->dir, origins[which], &stored);
+    struct stored s;
+    struct node now;
+    int status = load(f, s3, b, which, &s);
 
-    if (status != 0 || (stored && strcmp(stored, own) == 0))
-        return status;
-    if (stored && !matches(stored, own))
-        status = s3_setting_set(f, b->dir->ino, which, NULL);
-    return status ? status : s3_setting_set(f, b->dir->ino, origins[which], own);
+    if (status == 0 && s.seal && !s.is_own) { /* The setting may have been replaced between the two reads. */
+        status = pathfs_getattr(f, b->dir->ino, &now);
+        status = status ? status : load(f, s3, &(struct s3_bucket){b->user, b->name, &now}, which, &s);
+    }
+    *out = (struct s3_own_setting){.text = status == 0 && s.is_own ? s.text : NULL, .time = time_of(&s), .is_altered = !s.is_own};
+    return pathfs_is_gone(status) ? S3_NO_BUCKET : status;
+}
+
+int s3_own_setting_get(struct fiber *f, struct s3 *s3, const struct s3_bucket *b, enum s3_setting which, const char **ret_text)
+{
+    struct s3_own_setting setting;
+    const int status = s3_own_setting_load(f, s3, b, which, &setting);
+
+    *ret_text = setting.text;
+    return status;
+}
+
+static int record_origin(struct fiber *f, const struct s3_bucket *b, enum s3_setting which, const struct stored *s)
+{
+    const char *own = fiber_own(f, tc_asprintf("%s-", identity_of(f, b)));
+    int status;
+
+    if (!guards[which].origin || (s->origin && strcmp(s->origin, own) == 0))
+        return 0;
+    status = s->is_own ? 0 : s3_setting_set(f, b->dir->ino, which, NULL);
+    return status ? status : s3_setting_set(f, b->dir->ino, guards[which].origin, own);
+}
+
+static bool uses_seals(struct fiber *f)
+{
+    return tc_client_level(pathfs_of(f)->client) >= LEVEL_POSIX;
+}
+
+/* Of concurrent requests, the last one to find its own text has also written the last seal. */
+static int store_and_seal(struct fiber *f, const struct s3_bucket *b, enum s3_setting which, const char *text, uint64_t time)
+{
+    for (unsigned i = 0; i < ATTEMPTS_MAX; i++) {
+        struct wire_str found = {0};
+        int status = s3_setting_set(f, b->dir->ino, which, text);
+
+        status = status ? status : s3_setting_set(f, b->dir->ino, guards[which].seal, seal_of(f, b, time, text, text));
+        if (status != 0)
+            return status == -TC_E_NOSPC && !text ? 0 : status; /* Access can be revoked without room for a first seal. */
+        status = pathfs_getxattr(f, b->dir->ino, s3_setting_attribute(which), &found);
+        if (status < 0 && status != -TC_E_NODATA)
+            return pathfs_is_gone(status) ? S3_NO_BUCKET : status;
+        if (status < 0 ? !text : text && strcmp(found.p, text) == 0)
+            return 0;
+    }
+    return S3_CONTENDED;
 }
 
 /* The origin of a deleted setting stays, because a concurrent request may be about to store a new one. */
+int s3_own_setting_store(struct fiber *f, struct s3 *s3, const struct s3_bucket *b, enum s3_setting which, const char *text, uint64_t time)
+{
+    struct stored s;
+    int status = s3_setting_check(text);
+    bool seals;
+
+    status = status ? status : load(f, s3, b, which, &s);
+    if (status != 0)
+        return status;
+    seals = s.seal || (uses_seals(f) && (text || s.text || s.origin));
+    if (seals && (text || s.seal))
+        status = s3_setting_set(f, b->dir->ino, guards[which].seal, seal_of(f, b, time_of(&s), s.is_own ? s.text : text, text));
+    status = status || !text ? status : record_origin(f, b, which, &s);
+    return status ? status : seals ? store_and_seal(f, b, which, text, time) : s3_setting_set(f, b->dir->ino, which, text);
+}
+
 int s3_own_setting_set(struct fiber *f, struct s3 *s3, const struct s3_bucket *b, enum s3_setting which, const char *text)
 {
-    int status = s3_setting_check(text);
+    return s3_own_setting_store(f, s3, b, which, text, text ? tc_client_time(pathfs_of(f)->client) : 0);
+}
 
-    ASSERT(origins[which]);
-    status = status || !text ? status : record_origin(f, s3, b, which);
-    return status ? status : s3_setting_set(f, b->dir->ino, which, text);
+/* An origin without its setting shows that this has been deleted. A request that stores the setting meanwhile creates the seal first. */
+static int update(struct fiber *f, struct s3 *s3, const struct s3_bucket *b, enum s3_setting which)
+{
+    struct stored s;
+    int status = load(f, s3, b, which, &s);
+
+    if (status != 0 || !s.is_own || (!s.text && !s.origin))
+        return status;
+    status = s.text ? record_origin(f, b, which, &s) : 0;
+    if (status == 0 && !s.seal && uses_seals(f))
+        status = pathfs_setxattr(f, b->dir->ino, s3_setting_attribute(guards[which].seal), wire_str_of(seal_of(f, b, 0, s.text, s.text)),
+                                 XATTR_CREATE);
+    return status == -TC_E_EXIST ? 0 : status;
 }
 
 int s3_origins_update(struct fiber *f, struct s3 *s3, const struct s3_bucket *b)
 {
     int status = 0;
 
-    for (enum s3_setting which = 0; status == 0 && which < S3_SETTINGS; which++) {
-        const char *text = NULL;
-
-        status = origins[which] ? s3_own_setting_get(f, s3, b, which, &text) : 0;
-        if (text)
-            status = record_origin(f, s3, b, which);
-    }
+    for (enum s3_setting which = 0; status == 0 && which < S3_SETTINGS; which++)
+        status = guards[which].seal ? update(f, s3, b, which) : 0;
     return status;
 }

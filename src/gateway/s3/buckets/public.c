@@ -2,6 +2,9 @@
 /* Decides on unsigned requests, and on requests that make something public (public.h). A malformed setting grants nothing. */
 #include "gateway/s3/buckets/public.h"
 
+#include <inttypes.h>
+
+#include "client/clock.h"
 #include "gateway/home.h"
 #include "gateway/s3/buckets/modes.h"
 #include "gateway/s3/buckets/settings.h"
@@ -38,14 +41,35 @@ void s3_block_write(struct bytes *b, unsigned block)
         s3_xml_bool(b, block_names[bit], block & (1U << bit));
 }
 
-int s3_block_store(struct fiber *f, uint64_t bucket, unsigned block)
+/* A block that is malformed, or that a copy has changed or removed, blocks everything. */
+static int load_block(struct fiber *f, struct s3 *s3, const struct s3_bucket *bucket, struct s3_public *out)
 {
-    struct bytes text = {0};
+    struct s3_own_setting block;
+    const int status = s3_own_setting_load(f, s3, bucket, S3_SETTING_PUBLIC_BLOCK, &block);
 
-    s3_block_write(&text, block);
-    s3_xml_close(&text, S3_BLOCK_ROOT);
-    bytes_add(&text, "", 1);
-    return s3_setting_set(f, bucket, S3_SETTING_PUBLIC_BLOCK, fiber_own(f, text.data));
+    out->has_block = block.text || block.is_altered;
+    out->times.unblocked = block.time;
+    if (out->has_block && !s3_block_parse(s3_setting_parse(f, block.text), &out->block))
+        out->block = (1U << BLOCK_BITS) - 1;
+    return status;
+}
+
+int s3_block_store(struct fiber *f, struct s3 *s3, const struct s3_bucket *bucket, const unsigned *block)
+{
+    struct s3_public old = {0};
+    struct bytes text = {0};
+    const int status = load_block(f, s3, bucket, &old);
+    const bool relaxes = old.block & ~(block ? *block : 0) & (S3_IGNORE_ACLS | S3_IGNORE_POLICY);
+
+    if (status != 0)
+        return status;
+    if (block) {
+        s3_block_write(&text, *block);
+        s3_xml_close(&text, S3_BLOCK_ROOT);
+        bytes_add(&text, "", 1);
+    }
+    return s3_own_setting_store(f, s3, bucket, S3_SETTING_PUBLIC_BLOCK, block ? fiber_own(f, text.data) : NULL,
+                                relaxes ? tc_client_time(pathfs_of(f)->client) : old.times.unblocked);
 }
 
 static void public_fini(struct fiber *f TC_UNUSED, void *p)
@@ -61,28 +85,62 @@ static bool is_public_read(const char *acl)
 int s3_public_load(struct fiber *f, struct s3 *s3, const struct s3_bucket *bucket, const struct s3_public **ret)
 {
     struct s3_public *p = fiber_alloc(f, sizeof *p, public_fini);
-    const char *policy = NULL, *acl = NULL, *object_acls = NULL, *ownership = NULL;
+    struct s3_own_setting policy = {0}, acl = {0};
+    const char *object_acls = NULL, *ownership = NULL;
     char why[S3_POLICY_WHY_SIZE];
-    const struct s3_xml *block;
-    int status = s3_setting_get_xml(f, s3, bucket->dir, S3_SETTING_PUBLIC_BLOCK, &block);
+    int status = load_block(f, s3, bucket, p);
 
     *ret = p;
-    if (block && !s3_block_parse(block, &p->block))
-        p->block = (1U << BLOCK_BITS) - 1;
     if (status == 0 && !(p->block & S3_IGNORE_POLICY))
-        status = s3_setting_get(f, s3, bucket->dir, S3_SETTING_POLICY, &policy);
+        status = s3_own_setting_load(f, s3, bucket, S3_SETTING_POLICY, &policy);
     status = status ? status : s3_setting_get(f, s3, bucket->dir, S3_SETTING_OWNERSHIP, &ownership);
     p->without_acls = ownership != NULL;
     if (status == 0 && !(p->block & S3_IGNORE_ACLS) && !p->without_acls) {
-        status = s3_own_setting_get(f, s3, bucket, S3_SETTING_ACL, &acl);
+        status = s3_own_setting_load(f, s3, bucket, S3_SETTING_ACL, &acl);
         status = status ? status : s3_own_setting_get(f, s3, bucket, S3_SETTING_OBJECT_ACLS, &object_acls);
     }
-    if (policy && !s3_policy_parse(policy, strlen(policy), bucket->name, &p->policy, why))
+    if (policy.text && !s3_policy_parse(policy.text, strlen(policy.text), bucket->name, &p->policy, why))
         ASSERT(p->policy.n == 0); /* It names another bucket, for example after a rename on a mount. */
-    p->bucket_acl = is_public_read(acl);
+    p->times.policy = policy.time;
+    p->times.acl = acl.time;
+    p->bucket_acl = is_public_read(acl.text);
     p->object_acls = is_public_read(object_acls);
     return status;
 }
+
+/* ---- restored objects ---- */
+
+static bool was_absent(const struct node *node, uint64_t time)
+{
+    return node->absent_from < time && time <= node->absent_to;
+}
+
+/* Whether the grant that was put at the time @granted, or at an unknown time if that is 0, leaves out the object @o with the key @t. */
+static bool is_withheld(const struct s3_resolved *t, const struct s3_public *p, const struct s3_object *o, uint64_t granted)
+{
+    const uint64_t time = MAX(granted, p->times.unblocked), until = s3_acl_withheld_until(s3_field_text(&o->record, "acl"));
+
+    for (unsigned i = 2; i < MIN(t->n_steps, t->path.n); i++) {
+        if (was_absent(&t->steps[i], time) && o->node.btime <= t->steps[i].absent_to) /* It has returned with that directory. */
+            return true;
+    }
+    return was_absent(&o->node, time) || (until && time <= until);
+}
+
+int s3_public_keep_withheld(const struct s3_resolved *t, const struct s3_object *o, struct s3_fields *record)
+{
+    uint64_t until = s3_acl_withheld_until(s3_field_text(&o->record, "acl"));
+    const struct s3_public *p;
+    const int status = s3_public_load(t->f, t->s3, S3_BUCKET_OF(t), &p);
+
+    if (is_withheld(t, p, o, p->times.acl) || is_withheld(t, p, o, p->times.policy))
+        until = MAX(until, s3_newest_grant(p->times));
+    if (until)
+        s3_fields_set(record, "acl", fiber_own(t->f, tc_asprintf(S3_WITHHELD "%" PRIu64, until)));
+    return status;
+}
+
+/* ---- unsigned requests ---- */
 
 int s3_public_by_acl(const struct s3_resolved *t, const struct s3_public *p, const struct s3_object *o, bool *ret)
 {
@@ -90,10 +148,11 @@ int s3_public_by_acl(const struct s3_resolved *t, const struct s3_public *p, con
     int status = o && (p->bucket_acl || p->object_acls) ? s3_acl_load(t->f, o, &acl) : 0;
 
     *ret = acl == S3_ACL_NONE ? p->bucket_acl : acl == S3_ACL_PUBLIC;
-    return status == 0 && o && acl == S3_ACL_NONE && p->bucket_acl ? s3_modes_allow(t, o, ret) : status;
+    if (status != 0 || !o || acl != S3_ACL_NONE || !p->bucket_acl)
+        return status;
+    *ret = false;
+    return is_withheld(t, p, o, p->times.acl) ? 0 : s3_modes_allow(t, o, ret);
 }
-
-/* ---- unsigned requests ---- */
 
 static unsigned action_of(const struct s3_request *r)
 {
@@ -140,7 +199,7 @@ int s3_public_authorize(struct s3_request *r, const struct s3_object *o)
     if (!s3_resolved_has_bucket(r->resolved))
         return 0; /* The caller reports that. */
     status = s3_public_load(r->f, r->s3, S3_BUCKET_OF(r->resolved), &p);
-    if (status != 0 || s3_policy_allows(&p->policy, action, subject))
+    if (status != 0 || (s3_policy_allows(&p->policy, action, subject) && !(o && is_withheld(r->resolved, p, o, p->times.policy))))
         return status;
     if (action == S3_ACTION_GET_VERSION && s3_key_versioning(r->resolved) && (!o || r->resolved->is_noncurrent))
         return S3_NOT_PUBLIC; /* Whoever replaces or deletes a public object expects it to be withdrawn. */

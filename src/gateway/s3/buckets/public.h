@@ -4,7 +4,8 @@
  * buckets in the directory s3_public_dir can be public, and only for reading. Snapshots never are, because they hold deleted objects.
  *
  * An object is readable if the policy says so, if its own ACL is public-read, or if it has no ACL, that of its bucket is public-read, and
- * its mode allows it (modes.h).
+ * its mode allows it (modes.h). Neither the policy nor the bucket's ACL covers an object that was absent when it was put, and has been
+ * restored since (namespace/s3_access.h).
  *
  * Anyone who can write a file on a mount can set its ACL, so that counts only in a bucket in which an access key has used public-read.
  */
@@ -24,13 +25,17 @@ struct s3_public {
     bool bucket_acl;   /* The ACL of the bucket is public-read. */
     bool object_acls;  /* Those of its objects may be. */
     bool without_acls; /* It was created with the ownership BucketOwnerEnforced. */
+    bool has_block;
     unsigned block;
+    struct s3_grant_times times;
 };
 
 /* Reads the settings of @bucket. The result belongs to the fiber. */
 int s3_public_load(struct fiber *f, struct s3 *s3, const struct s3_bucket *bucket, const struct s3_public **ret);
 /* Sets @ret to whether the ACLs let everybody read the object @o, which has the key @t, or, if that is NULL, the bucket. */
 int s3_public_by_acl(const struct s3_resolved *t, const struct s3_public *p, const struct s3_object *o, bool *ret);
+/* If the object @o, which has the key @t, is withheld from a grant, so becomes the new @record that it gets by a copy onto itself. */
+int s3_public_keep_withheld(const struct s3_resolved *t, const struct s3_object *o, struct s3_fields *record);
 /* Sets @ret to whether the request's bucket is in the public directory. */
 int s3_public_possible(struct s3_request *r, bool *ret);
 
@@ -45,4 +50,5 @@ int s3_public_enable_object_acls(struct s3_request *r);
 TC_MUST_CHECK bool s3_block_parse(const struct s3_xml *document, unsigned *ret);
 /* Writes one, and leaves its root element open. */
 void s3_block_write(struct bytes *b, unsigned block);
-int s3_block_store(struct fiber *f, uint64_t bucket, unsigned block);
+/* Deletes it if @block is NULL. */
+int s3_block_store(struct fiber *f, struct s3 *s3, const struct s3_bucket *bucket, const unsigned *block);

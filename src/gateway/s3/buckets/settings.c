@@ -3,6 +3,7 @@
 #include "gateway/s3/buckets/settings.h"
 
 #include "gateway/s3/protocol/errors.h"
+#include "namespace/xattr_cache.h"
 
 #define SLOTS 61
 
@@ -18,6 +19,12 @@ static const char *const attributes[S3_SETTINGS] = {
     [S3_SETTING_ACL_ORIGIN] = S3_SETTING_PREFIX "acl.origin",
     [S3_SETTING_OBJECT_ACLS_ORIGIN] = S3_SETTING_PREFIX "object-acls.origin",
     [S3_SETTING_LIFECYCLE_ORIGIN] = S3_SETTING_PREFIX "lifecycle.origin",
+    [S3_SETTING_POLICY_ORIGIN] = S3_SETTING_PREFIX "policy.origin",
+    [S3_SETTING_ACL_SEAL] = S3_SEAL_PREFIX "acl",
+    [S3_SETTING_OBJECT_ACLS_SEAL] = S3_SEAL_PREFIX "object-acls",
+    [S3_SETTING_LIFECYCLE_SEAL] = S3_SEAL_PREFIX "lifecycle",
+    [S3_SETTING_POLICY_SEAL] = S3_SEAL_PREFIX "policy",
+    [S3_SETTING_PUBLIC_BLOCK_SEAL] = S3_SEAL_PREFIX "public-access-block",
 };
 
 struct s3_cached_setting {
@@ -54,18 +61,29 @@ static void free_document(struct fiber *f TC_UNUSED, void *root)
     s3_xml_free(root);
 }
 
-int s3_setting_get_xml(struct fiber *f, struct s3 *s3, const struct node *bucket, enum s3_setting which, const struct s3_xml **ret_root)
+const struct s3_xml *s3_setting_parse(struct fiber *f, const char *text)
 {
     static char empty[] = "";
     static const struct s3_xml malformed = {.name = empty, .text = empty};
-    const char *text;
-    int status = s3_setting_get(f, s3, bucket, which, &text);
     struct s3_xml *root = text ? s3_xml_parse(text, strlen(text)) : NULL;
 
     if (root)
         fiber_defer(f, free_document, root);
-    *ret_root = text && !root ? &malformed : root;
+    return text && !root ? &malformed : root;
+}
+
+int s3_setting_get_xml(struct fiber *f, struct s3 *s3, const struct node *bucket, enum s3_setting which, const struct s3_xml **ret_root)
+{
+    const char *text;
+    int status = s3_setting_get(f, s3, bucket, which, &text);
+
+    *ret_root = s3_setting_parse(f, text);
     return status;
+}
+
+const char *s3_setting_attribute(enum s3_setting which)
+{
+    return attributes[which];
 }
 
 int s3_setting_check(const char *text)

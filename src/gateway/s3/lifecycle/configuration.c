@@ -92,7 +92,8 @@ int s3_get_lifecycle(struct s3_request *r)
     if (status == 0 && !c)
         status = s3_setting_get(r->f, r->s3, &r->resolved->steps[1], S3_SETTING_LIFECYCLE, &copied);
     if (copied)
-        return s3_fail_because(r, S3_NO_LIFECYCLE, "The stored lifecycle configuration was copied from another bucket and has no effect.");
+        return s3_fail_because(r, S3_NO_LIFECYCLE, "The stored lifecycle configuration was copied from another bucket, or from an older "
+                                                   "state of this one, and has no effect until you put it again.");
     if (!c)
         return status ? status : S3_NO_LIFECYCLE;
     if (c->problem)

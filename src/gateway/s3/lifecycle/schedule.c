@@ -7,7 +7,7 @@
  * the end records the day and a checksum of the rules there. This only saves work: if the file cannot be created, for example because the
  * disks are full, the bucket is swept anyway.
  *
- * The same rounds record the origins of settings (buckets/origin.h), and close the private objects of public buckets (buckets/modes.h).
+ * The same rounds seal older settings (buckets/origin.h), and close the private objects of public buckets (buckets/modes.h).
  */
 #include <inttypes.h>
 

@@ -48,7 +48,8 @@ int s3_acl_load(struct fiber *f, const struct s3_object *o, enum s3_acl *ret)
 
 int s3_acl_prepare(struct fiber *f, uint64_t ino, enum s3_acl acl, struct s3_fields *record)
 {
-    s3_fields_set(record, "acl", acl == S3_ACL_PUBLIC ? S3_PUBLIC_READ : NULL);
+    if (acl == S3_ACL_PUBLIC || is_public(record)) /* A withheld object stays so. */
+        s3_fields_set(record, "acl", acl == S3_ACL_PUBLIC ? S3_PUBLIC_READ : NULL);
     return acl == S3_ACL_PRIVATE ? pathfs_setxattr(f, ino, XATTR_S3_PRIVATE, wire_str_of("1"), 0) : 0;
 }
 

@@ -100,7 +100,7 @@ static int configure(struct s3_request *r, const struct node *made, bool without
     if (status == 0 && without_acls)
         status = s3_setting_set(r->f, made->ino, S3_SETTING_OWNERSHIP, "BucketOwnerEnforced");
     if (status == 0 && without_acls) /* Release 0.3.0 knows only the block. */
-        status = s3_block_store(r->f, made->ino, S3_BLOCK_ACLS | S3_IGNORE_ACLS);
+        status = s3_block_store(r->f, r->s3, &bucket, &(unsigned){S3_BLOCK_ACLS | S3_IGNORE_ACLS});
     if (status == 0 && asks_for_lock(r))
         status = s3_lock_new_bucket(r, made->ino);
     if (status == 0 && r->acl == S3_ACL_PUBLIC)

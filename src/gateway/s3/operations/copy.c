@@ -116,7 +116,8 @@ static int copy(struct s3_request *r, const struct s3_source *from, struct s3_ob
         return status ? status : S3_COPY_TO_ITSELF;
     if (r->resolved->path.dir)
         return s3_object_size(from->object) > 0 ? S3_DIRECTORY_DATA : s3_commit(r, NULL, o);
-    status = checksum == present ? ensure_etag(r, from, o) : 0;
+    status = from->is_target ? s3_public_keep_withheld(from->at, from->object, &o->record) : 0;
+    status = status || checksum != present ? status : ensure_etag(r, from, o);
     if (status != 0)
         return status;
     if (in_place && checksum == present && !s3_header(r, "if-match") && !s3_header(r, "if-none-match") && !needs_new_file(r))

@@ -6,25 +6,24 @@
 #include "gateway/s3/buckets/settings.h"
 #include "gateway/s3/operations/handlers.h"
 
-static const struct node *bucket_of(const struct s3_request *r)
-{
-    return &r->resolved->steps[1];
-}
+/* ---- the policy ---- */
 
-static int store(struct s3_request *r, enum s3_setting which, const char *text)
+static int store(struct s3_request *r, const char *text)
 {
-    int status = s3_setting_set(r->f, bucket_of(r)->ino, which, text);
+    int status = s3_own_setting_set(r->f, r->s3, S3_BUCKET_OF(r->resolved), S3_SETTING_POLICY, text);
 
     return status ? status : s3_respond(r, 204);
 }
 
-/* ---- the policy ---- */
-
 int s3_get_policy(struct s3_request *r)
 {
-    const char *text;
-    int status = s3_setting_get(r->f, r->s3, bucket_of(r), S3_SETTING_POLICY, &text);
+    struct s3_own_setting policy;
+    int status = s3_own_setting_load(r->f, r->s3, S3_BUCKET_OF(r->resolved), S3_SETTING_POLICY, &policy);
+    const char *text = policy.text;
 
+    if (status == 0 && policy.is_altered)
+        return s3_fail_because(r, S3_NO_POLICY, "The stored policy was copied from another bucket, or from an older state of this one, and "
+                                                "has no effect until you put it again.");
     if (status != 0 || !text)
         return status ? status : S3_NO_POLICY;
     exchange_text(r->http->x, 200, "application/json", text, strlen(text));
@@ -49,12 +48,12 @@ int s3_put_policy(struct s3_request *r)
     grants = policy.n > 0;
     s3_policy_fini(&policy);
     status = grants ? s3_public_admit(r, S3_BLOCK_POLICY) : 0;
-    return status ? status : store(r, S3_SETTING_POLICY, text.p);
+    return status ? status : store(r, text.p);
 }
 
 int s3_delete_policy(struct s3_request *r)
 {
-    return store(r, S3_SETTING_POLICY, NULL);
+    return store(r, NULL);
 }
 
 int s3_get_policy_status(struct s3_request *r)
@@ -76,12 +75,10 @@ int s3_get_policy_status(struct s3_request *r)
 int s3_get_public_block(struct s3_request *r)
 {
     const struct s3_public *p;
-    const char *text;
-    int status = s3_setting_get(r->f, r->s3, bucket_of(r), S3_SETTING_PUBLIC_BLOCK, &text);
+    int status = s3_public_load(r->f, r->s3, S3_BUCKET_OF(r->resolved), &p);
 
-    status = status ? status : text ? s3_public_load(r->f, r->s3, S3_BUCKET_OF(r->resolved), &p) : S3_NO_PUBLIC_BLOCK;
-    if (status != 0)
-        return status;
+    if (status != 0 || !p->has_block)
+        return status ? status : S3_NO_PUBLIC_BLOCK;
     s3_block_write(&r->out, p->block);
     return s3_respond_xml(r, S3_BLOCK_ROOT);
 }
@@ -89,12 +86,14 @@ int s3_get_public_block(struct s3_request *r)
 int s3_put_public_block(struct s3_request *r)
 {
     unsigned block;
-    int status = s3_block_parse(r->document, &block) ? s3_block_store(r->f, bucket_of(r)->ino, block) : S3_BAD_XML;
+    int status = s3_block_parse(r->document, &block) ? s3_block_store(r->f, r->s3, S3_BUCKET_OF(r->resolved), &block) : S3_BAD_XML;
 
     return status ? status : s3_respond(r, 200);
 }
 
 int s3_delete_public_block(struct s3_request *r)
 {
-    return store(r, S3_SETTING_PUBLIC_BLOCK, NULL);
+    int status = s3_block_store(r->f, r->s3, S3_BUCKET_OF(r->resolved), NULL);
+
+    return status ? status : s3_respond(r, 204);
 }
