@@ -18,9 +18,9 @@
 #include "pathfs/versions.h"
 
 #define PAGE 500U
-#define READS_MAX 64U     /* pages of rows that one request reads */
-#define LOOKUPS_MAX 1000U /* keys whose path one request looks up */
-#define MARKERS_MAX 100U  /* The version below more consecutive markers is left to ?versions. */
+#define READS_MAX 16U        /* pages of rows that one request reads */
+#define CANDIDATES_MAX 1000U /* keys with a delete marker that one request examines */
+#define MARKERS_MAX 100U     /* The version below more consecutive markers is left to ?versions. */
 
 struct position {
     char key[VERSION_KEY_MAX + 1]; /* the last key that was examined, padded with zeros */
@@ -32,7 +32,7 @@ struct search {
     struct node dir;
     struct node base;   /* the directory from which the rows are read */
     const char *prefix; /* the path of `dir` below `base`, with a final slash unless it is empty */
-    unsigned max, lookups;
+    unsigned max, candidates;
     struct position after;
     bool eof;
     json_t *entries;
@@ -133,12 +133,11 @@ static int find_version(const struct search *s, const struct version_list_res *p
 }
 
 /* Returns 1 if a regular file has the path @name below the directory, 0 if not, or an error. */
-static int has_file(struct search *s, const char *name)
+static int has_file(const struct search *s, const char *name)
 {
     struct pathfs_path p;
     const int r = pathfs_resolve(s->rq->f, &s->dir, name, &(struct pathfs_how){.flags = PATHFS_NO_SYMLINKS}, &p);
 
-    s->lookups++;
     return pathfs_is_gone(r) || r == -TC_E_NOTDIR ? 0 : r < 0 ? r : S_ISREG(p.node.mode);
 }
 
@@ -169,6 +168,7 @@ static int examine_key(struct search *s, const struct version_list_res *page, ui
 
     if (page->items.items[at].has_attr)
         return 0;
+    s->candidates++;
     r = find_version(s, page, at, &version);
     if (r < 0 || (!version && !s->base.versioning))
         return r;
@@ -182,7 +182,7 @@ static int examine_key(struct search *s, const struct version_list_res *page, ui
 
 static bool is_full(const struct search *s)
 {
-    return json_array_size(s->entries) >= s->max || s->lookups >= LOOKUPS_MAX;
+    return json_array_size(s->entries) >= s->max || s->candidates >= CANDIDATES_MAX;
 }
 
 static int search_page(struct search *s)

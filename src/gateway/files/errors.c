@@ -34,6 +34,14 @@ int files_overwritten(struct exchange *x)
                           "another client overwrote the file while it was being read");
 }
 
+int files_partly_deleted(struct exchange *x, const char *what, int status)
+{
+    const struct http_failure *f = http_failure_of(status);
+
+    return exchange_error(x, 409, "partly_deleted", "repeat the request, or find what was deleted with ?removed and ?deleted",
+                          "%s may have been partly deleted before the request failed: %s", what, f ? f->message : tc_strerror(status));
+}
+
 const struct http_failure *http_failure_of(int status)
 {
     static const struct http_failure known[] = {
@@ -48,14 +56,15 @@ const struct http_failure *http_failure_of(int status)
          "use a mount, transfer the files one by one, or use a gateway that serves the directory with its own keys"},
         {TC_E_LOOP, 404, "link_loop", "too many levels of symbolic links", "check the links in the path for a loop"},
         {TC_E_ACCES, 403, "reserved", "the name /" PATHFS_PRIVATE " is reserved", "choose another name"},
-        {TC_E_PERM, 403, "forbidden", "the file is locked, or the cluster does not allow the gateway to do this",
+        {TC_E_PERM, 403, "forbidden",
+         "the file is locked, the directory contains a locked file, or the gateway's key does not allow this",
          "check the file's retention with tercet lock, and the permissions of the gateway's key with tercet key list"},
         {TC_E_NOTDIR, 409, "not_directory", "a component of the path is not a directory", "check the path"},
         {TC_E_ISDIR, 409, "is_directory", "this is a directory", "add a file name to the path"},
         {TC_E_NOTEMPTY, 409, "not_empty", "the directory is not empty, or is a bucket that has S3 versions",
-         "delete its contents first, or add ?recursive"},
-        {PATHFS_HAS_SNAPSHOTS, 409, "has_snapshots", "this directory or one of its subdirectories has snapshots or S3 versions",
-         "delete those first; tercet snapshot list --all shows the snapshots, and an S3 client the versions"},
+         "delete its contents first, or add ?recursive; only an S3 client can delete versions"},
+        {PATHFS_HAS_SNAPSHOTS, 409, "has_snapshots", "the directory contains snapshots, or a versioned bucket that is not empty",
+         "delete the snapshots, which tercet snapshot list --all shows, and delete all versions with an S3 client"},
         {TC_E_ROFS, 403, "read_only", "snapshots are read-only", "copy the file out of the snapshot, or restore it from Versions"},
         {TC_E_EXIST, 412, "exists", "a file with this name already exists", "choose another name, or omit If-None-Match"},
         {TC_E_CHANGED, 412, "changed", "the file was changed while the request was in progress", "fetch its current version and try again"},

@@ -47,6 +47,8 @@ bool files_ready(const struct files *files, struct exchange *x);
 TC_MUST_CHECK bool files_path(struct exchange *x, const char *raw, struct path *ret);
 /* Responds that no single version of a file could be read. Returns like exchange_error(). */
 int files_overwritten(struct exchange *x);
+/* Likewise, responds that the deletion of the tree @what has failed with @status after it had begun. */
+int files_partly_deleted(struct exchange *x, const char *what, int status);
 
 /* How an HTTP client is told about an error of the filesystem. */
 struct http_failure {

@@ -4,8 +4,10 @@
  *
  * The metadata cluster normally does that in one step, as for `tercet versions` (PROTOCOL 16.9). The version is instead copied to a
  * temporary file and published like an upload if there is no current file, if the request has a precondition, if the version has extended
- * attributes or a setuid, setgid or sticky bit, if it has to stay private (restore_limits.h), or if the single step fails.
+ * attributes or a setuid, setgid or sticky bit, if it has to stay private (restore_limits.h), if it has to become a version of its bucket,
+ * or if the single step fails.
  */
+#include "gateway/files/protection.h"
 #include "gateway/files/restore_limits.h"
 #include "gateway/files/versions.h"
 #include "gateway/upload/upload.h"
@@ -21,8 +23,11 @@ static bool replace_in_place(struct request *rq, const struct pathfs_path *curre
     uint64_t dir = pathfs_parent(current)->ino;
     const struct trash_req req = {.op = TRASH_RESTORE, .replace = true, .version = version->ino, .dir = dir, .to = dir,
                                   .name = wire_str_of(current->name)};
+    struct protection protection;
 
     if (!current->node.ino || expected_is_set(&expect) || (version->mode & 07000) || version->xattrs)
+        return false;
+    if (protection_find(rq, current, &protection) < 0 || protection.versioned)
         return false;
     return pathfs_trash(rq->f, req, files_user(rq), NULL) == 0;
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "gateway/files/protection.h"
 #include "gateway/http/destination.h"
 
 static int read_headers(struct transfer *t)
@@ -51,6 +52,7 @@ static int find_source(struct transfer *t)
 
 int transfer_find(struct transfer *t, const struct path *from)
 {
+    struct protection protection;
     struct pathfs_path p;
     int r = read_headers(t);
 
@@ -61,13 +63,14 @@ int transfer_find(struct transfer *t, const struct path *from)
     r = files_resolve(t->rq, t->to_path, PATHFS_OPTIONAL, &p);
     if (r == -TC_E_NOENT)
         return exchange_error(t->rq->x, 409, "no_parent", "create the directory first", "the destination directory does not exist");
+    r = r < 0 ? r : protection_find(t->rq, &p, &protection);
     if (r < 0)
         return r;
     t->to_dir = *pathfs_parent(&p);
     t->move.to = pathfs_last(&p);
     t->move.target = p.node;
     t->move.top = p.dirs[0].ino;
-    t->move.user = files_user(t->rq);
+    t->move.user = protection_deleter(t->rq, &protection);
     return transfer_check(t);
 }
 
@@ -103,6 +106,8 @@ int transfer_respond(const struct transfer *t, int status)
         return status;
     if (status == 0)
         exchange_empty(x, t->move.replaced ? 204 : 201);
+    else if (t->move.partly)
+        return files_partly_deleted(x, "the old destination", status);
     else if (t->move.lost)
         return exchange_error(x, 409, "destination_deleted", "repeat the request, or restore the old destination with ?restore",
                               "the old destination was deleted, but could not be replaced: %s", tc_strerror(status));

@@ -3,7 +3,8 @@
  * The HTTP interface to the trash (PROTOCOL 14). GET of a directory with ?removed lists, in pages, what was deleted in or below it, and by
  * whom. POST to a former path with ?restore restores the newest entry of that name, or with ?restore=ID a particular one, if the name is
  * free. With ?over, the entry is restored under a temporary name, and then replaces the current file if that is still the same; otherwise
- * it keeps the temporary name.
+ * it keeps the temporary name. A version that was deleted from a bucket is restored only by its ID, and a file that returns to a versioned
+ * bucket becomes its newest version.
  *
  * Only entries of the directory that the user's path leads to are found, so nothing from outside the home directory is shown or restored.
  */
@@ -17,6 +18,7 @@
 #include "gateway/files/restore_limits.h"
 #include "gateway/files/versions.h"
 #include "gateway/upload/upload.h"
+#include "pathfs/versions.h"
 
 #define PAGE 500u
 
@@ -105,40 +107,78 @@ int files_list_trash(struct request *rq, const struct path *path, const struct p
 
 /* ---- restoring ---- */
 
-/* The last entry of a name is the newest. Leaves @id at 0, which no entry has, if there is none. */
-static int find_newest(struct fiber *f, struct pathfs_name at, uint64_t *id)
+struct entry {
+    uint64_t id; /* No entry has the ID 0. */
+    uint32_t mode;
+};
+
+/* Finds the entry @wanted of a name, or if that is 0, the last one that is not a deleted version. Without one, @out has that ID alone. */
+static int find_entry(struct fiber *f, struct pathfs_name at, uint64_t wanted, struct entry *out)
 {
     struct trash_list_req req = {.dir = at.dir, .here = true, .name = wire_str_of(at.name), .max = PAGE};
     size_t mark = fiber_mark(f);
     struct trash_list_res res;
     int r;
 
+    *out = (struct entry){.id = wanted};
     do {
         r = pathfs_trash_list(f, &req, &res);
-        if (r == 0 && res.items.n > 0)
-            *id = res.items.items[res.items.n - 1].id;
+        for (uint32_t i = 0; r == 0 && i < res.items.n; i++) {
+            const struct trash_item *it = &res.items.items[i];
+
+            if (wanted ? it->id == wanted : !it->superseded)
+                *out = (struct entry){.id = it->id, .mode = it->mode};
+        }
         req.after_id = res.after_id;
         fiber_release(f, mark);
     } while (r == 0 && !res.eof);
     return r;
 }
 
-/* Restores the entry that was deleted from @at as @name. From then on the request is completed even if its client leaves. */
-static int restore(struct request *rq, struct pathfs_name at, const char *name)
+static void report_add(json_t *report, const char *key, uint64_t n)
 {
-    struct trash_req req = {.op = TRASH_RESTORE, .id = flag_restore_id(rq->x), .dir = at.dir, .to = at.dir, .name = wire_str_of(name)};
+    if (n)
+        json_object_set_new(report, key, json_integer((json_int_t)(json_u64(report, key, 0) + n)));
+}
+
+/* The restore is done, so a failure to look at its result does not fail the request. */
+static void report_permissions(struct fiber *f, struct pathfs_name at, uint32_t former_mode, json_t *report)
+{
+    struct node now;
+
+    if (S_ISREG(former_mode) && pathfs_lookup(f, 0, at.dir, at.name, &now) == 0 && (former_mode & ~now.mode & 077))
+        json_object_set_new(report, "permissions_reduced", json_true());
+}
+
+/*
+ * Restores the entry that was deleted from @at as @name, and notes in @report which settings did not return. From then on the request is
+ * completed even if its client leaves.
+ */
+static int restore(struct request *rq, struct pathfs_name at, const char *name, json_t *report)
+{
+    const uint64_t id = flag_restore_id(rq->x);
+    struct trash_req req = {.op = TRASH_RESTORE, .dir = at.dir, .to = at.dir, .name = wire_str_of(name), .if_latest = id == 0};
     size_t mark = fiber_mark(rq->f);
-    int r = req.id ? 0 : find_newest(rq->f, at, &req.id);
+    struct entry entry;
+    int r = find_entry(rq->f, at, id, &entry);
 
     if (r < 0)
         return r;
+    req.id = entry.id;
     rq->f->shielded = !fiber_cancelled(rq->f);
     for (bool more = true; r == 0 && more; fiber_release(rq->f, mark)) {
         struct trash_res res = {0};
 
         r = pathfs_trash(rq->f, req, (struct pathfs_user){0}, &res);
         more = res.more;
+        report_add(report, "protections_lost", res.protections_lost);
+        report_add(report, "quotas_lost", res.quotas_lost);
     }
+    if (r == 0)
+        report_permissions(rq->f, (struct pathfs_name){.dir = at.dir, .name = name}, entry.mode, report);
+    if (r == -TC_E_CHANGED && req.if_latest)
+        return exchange_error(rq->x, 409, "superseded", "list the file's versions with ?versions, and restore one of them by its ID",
+                              "the bucket has had a later version of this file than the one in the trash; nothing was restored");
     if (r == -TC_E_NOENT)
         return exchange_error(rq->x, 404, "not_removed", "list the directory with ?removed to see its trash",
                               "there is no file or directory with this name in the trash");
@@ -148,8 +188,40 @@ static int restore(struct request *rq, struct pathfs_name at, const char *name)
     return r;
 }
 
+static int keep_as_version(struct request *rq, struct pathfs_name at)
+{
+    const int r = pathfs_version_keep(rq->f, at);
+
+    if (r < 0)
+        return exchange_error(rq->x, 409, "not_versioned", "upload it again, or lock it with tercet lock file",
+                              "the file was restored, but it is not a version yet and has no retention: %s", tc_strerror(r));
+    return 0;
+}
+
+/* The trash has the directories of a versioned bucket, but their objects are under delete markers. */
+static int check_objects(struct request *rq, const struct path *path)
+{
+    const int r = deleted_objects_below(rq, path);
+
+    if (r == DELETED_NONE || pathfs_is_gone(r))
+        return 0;
+    return exchange_error(rq->x, 409, "objects_deleted", "list them with ?deleted, or restore them all with tercet versions --restore=TIME",
+                          "the directory was restored, but objects in it %s deleted", r == DELETED_SOME ? "are still" : "may still be");
+}
+
+/* Follows a restore to @path, whose parent directory has the protection @in. */
+static int complete(struct request *rq, const struct path *path, struct pathfs_name at, const struct protection *in)
+{
+    struct node restored = {0};
+    const int r = in->versioned ? pathfs_probe(rq->f, 0, at.dir, at.name, &restored) : 0;
+
+    if (S_ISDIR(restored.mode))
+        return check_objects(rq, path);
+    return S_ISREG(restored.mode) && in->keeps_all_files ? keep_as_version(rq, at) : r;
+}
+
 /* The target is compared here as well as at the rename, because an older leader ignores the rename's condition. */
-static int restore_over(struct request *rq, const struct pathfs_path *p)
+static int restore_over(struct request *rq, const struct pathfs_path *p, struct pathfs_user user, json_t *report)
 {
     struct pathfs_name at = pathfs_last(p);
     struct s3_limits limits;
@@ -160,7 +232,7 @@ static int restore_over(struct request *rq, const struct pathfs_path *p)
     snprintf(beside, sizeof beside, ".tercet-restored-%016" PRIx64, env_random(rq->files->fs.env));
     r = r < 0 ? r : upload_check_target(rq->x, &target);
     r = r < 0 ? r : replacement_limits_find(rq, p, &target, &limits);
-    r = r < 0 ? r : restore(rq, at, beside);
+    r = r < 0 ? r : restore(rq, at, beside, report);
     if (r < 0)
         return r;
     at.expect = node_expected(&target);
@@ -170,28 +242,36 @@ static int restore_over(struct request *rq, const struct pathfs_path *p)
     if (r == 0 && (now.ino != target.ino || now.size != target.size || now.ctime != target.ctime))
         r = -TC_E_CHANGED;
     if (r == 0)
-        r = pathfs_rename(rq->f, (struct pathfs_name){.dir = at.dir, .name = beside}, at, now.ino ? 0 : RENAME_NOREPLACE, files_user(rq));
+        r = pathfs_rename(rq->f, (struct pathfs_name){.dir = at.dir, .name = beside}, at, now.ino ? 0 : RENAME_NOREPLACE, user);
     if (r < 0)
         return exchange_error(rq->x, 409, "beside", "rename the restored file",
                               "the file could not replace the current one and was restored as %s", beside);
-    exchange_empty(rq->x, 204);
     return 0;
 }
 
 int files_restore_deleted(struct request *rq, const struct path *path)
 {
+    const bool over = flag_is_set(rq->x, "over");
+    json_t *report = request_own_json(rq, json_object());
+    struct protection protection;
     struct pathfs_path p;
     int r = files_resolve(rq, path, PATHFS_PARENT, &p);
 
     if (r == -TC_E_NOENT)
         return exchange_error(rq->x, 409, "no_parent", "restore the parent directory first", "the parent directory no longer exists");
-    if (r == 0 && flag_is_set(rq->x, "over")) {
+    r = r < 0 ? r : protection_find(rq, &p, &protection);
+    if (r < 0)
+        return r;
+    if (over) {
         r = version_prepare_replacement(rq, path);
-        return r < 0 ? r : restore_over(rq, &p);
+        r = r < 0 ? r : restore_over(rq, &p, protection_deleter(rq, &protection), report);
+    } else {
+        r = change_check(rq->x, &(struct node){0}); /* It succeeds only if the name is free. */
+        r = r < 0 ? r : restore(rq, pathfs_last(&p), p.name, report);
+        json_object_set_new(report, "href", json_string(fiber_own(rq->f, path_href(path, NULL, false))));
     }
-    r = r < 0 ? r : change_check(rq->x, &(struct node){0}); /* It succeeds only if the name is free. */
-    r = r < 0 ? r : restore(rq, pathfs_last(&p), p.name);
+    r = r < 0 ? r : complete(rq, path, pathfs_last(&p), &protection);
     if (r == 0)
-        exchange_json(rq->x, 201, json_pack("{s:s}", "href", (const char *)fiber_own(rq->f, path_href(path, NULL, false))));
+        version_respond(rq, over, json_incref(report));
     return r;
 }

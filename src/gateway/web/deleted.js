@@ -8,7 +8,7 @@ import {buttonsCell, cell, emptyPanel, fileIcon, h, notice, table, timeTag, wait
 import {loadVersions, restoreVersion, versions} from './versions.js';
 
 // Each round of the search ends after so many objects or requests. ROWS are rendered at a time.
-const LIMIT = 2000, REQUESTS = 20, ROWS = 200;
+const LIMIT = 2000, REQUESTS = 100, ROWS = 200;
 
 /** @param {string} here */
 const initialState = here => ({here, filter: '', shown: ROWS, rounds: 1, open: ''});
@@ -48,7 +48,7 @@ function row(e, protection) {
 function contents({entries, partial}, protection) {
   const found = entries.filter(e => e.name.toLowerCase().includes(at.filter.toLowerCase()));
   return [
-    partial && notice('warning', 'This list is partial, because only the first keys of the bucket have been searched.',
+    partial && notice('warning', 'This list is partial, because the search has not reached the last key yet.',
       h('button', {onclick() { at.rounds *= 2; refreshDeleted(at.here); }}, 'Search further')),
     found.length > at.shown && h('p', {class: 'soft'}, `Showing the ${number(at.shown)} most recent of ${number(found.length)} objects.`),
     found.length ? table('Deleted objects', ['Name', 'Size', 'Deleted', ''], found.slice(0, at.shown).map(e => row(e, protection)))

@@ -34,7 +34,7 @@ const TEXTS = {
   read_only: () => ['Snapshots are read-only.'],
   has_snapshots: it => [`${it} cannot be deleted, because it contains snapshots or a versioned bucket that is not empty.`,
     'Nothing in it was deleted. Delete the snapshots, and all versions through S3, first.'],
-  partly_deleted: it => [`${it} was only partly deleted.`, 'Check what is left of it, then try again.'],
+  partly_deleted: it => [`The deletion of ${it} failed after it had begun.`, 'Check what is left of it, then try again.'],
   changed: it => [`${it} was modified by someone else in the meantime.`, 'Check it, then try again.'],
   no_file: it => [`${it} is not a regular file.`],
   link_outside: it => [`${it} is behind a symbolic link that leads outside the files served here.`],
