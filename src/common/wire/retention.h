@@ -74,7 +74,9 @@ WIRE_DECLARE(retention_get_req, RETENTION_GET_REQ)
     F(u32, tree_lock, 5, false)                                                                \
     F(u64, keep_s, 6, false)                                                                   \
     F(u64, idle_s, 7, false)                                                                   \
-    F(u64, max_s, 8, false)      /* the policy */
+    F(u64, max_s, 8, false)      /* the policy */                                              \
+    F(u32, had_lock, 9, false)   /* of a file in a snapshot, which is never locked: what the original had at that time */ \
+    F(u64, had_until, 10, false)
 WIRE_DECLARE(retention_res, RETENTION_RES)
 
 /* The body of both the request and its log entry. */

@@ -2,6 +2,7 @@
 /* Applies the requests that set locks (common/wire/retention.h, PROTOCOL 21.5): on a file, on an upload, and as a directory's default. */
 #include "meta/fsm/standing.h"
 #include "meta/retention/retention_int.h"
+#include "meta/snapshot/saved_protection.h"
 #include "meta/versions/version_rows.h"
 
 struct retention retention_default(const struct fsm *f, const struct inode *root)
@@ -216,11 +217,16 @@ int fsm_retention_get(struct fsm *f, uint64_t ino, uint64_t horizon, struct rete
 {
     static const struct inode in_snapshot;
     const struct inode *in;
+    struct inode saved;
 
     inode_cache_trim(f);
     in = ino_is_view(ino) ? &in_snapshot : fsm_inode_get(f, ino);
     if (in)
         describe(f, in, horizon, out);
+    if (ino_is_view(ino) && saved_protection_read(f, ino, &saved) && S_ISREG(saved.mode)) {
+        out->had_lock = (uint32_t)saved.lock;
+        out->had_until = saved.retain_until;
+    }
     return io_error_take(f, in ? 0 : -TC_E_STALE);
 }
 

@@ -16,12 +16,14 @@
 #include "meta/class/class.h"
 #include "meta/fsm/standing.h"
 #include "meta/snapshot/diff.h"
+#include "meta/snapshot/saved_protection.h"
 #include "meta/snapshot/snapshot_int.h"
 #include "meta/versions/protected_tree.h"
 
 #define PAGE_BYTES 12000u  /* The reply has to fit into an ioctl. */
 #define ENTRY_BYTES 32u    /* at most, without the name */
 #define SETTINGS_BYTES 100u
+#define PROTECTION_BYTES 24U /* more for a directory that is versioned or write-once */
 #define ENTRIES_MAX (PAGE_BYTES / ENTRY_BYTES + 4)
 #define PARENTS_MAX 32768u /* The cache is emptied at this size, which is about 3 MiB. */
 #define PARENTS_MIN 64u    /* A page adds this many to the cache before it pauses, so that it makes progress. */
@@ -478,14 +480,15 @@ static bool inherit_schedules(struct fsm *f, const struct inode *in, struct sche
 
         if (above)
             *s = (struct schedule){.hourly = MAX(s->hourly, above->hourly), .daily = MAX(s->daily, above->daily),
-                                   .weekly = MAX(s->weekly, above->weekly), .monthly = MAX(s->monthly, above->monthly)};
+                                   .weekly = MAX(s->weekly, above->weekly), .monthly = MAX(s->monthly, above->monthly),
+                                   .lock = above->lock_s > s->lock_s ? above->lock : s->lock, .lock_s = MAX(s->lock_s, above->lock_s)};
         found = found || above;
         in = dir_above(f, in, ANCESTRY_FORMER);
     }
     return found;
 }
 
-/* The top reports the class, the retention and the snapshot schedules that it inherits, because its ancestors are not copied. */
+/* The top reports the class, retention, snapshot schedules and protection that it inherits, because its ancestors are not copied. */
 static void emit_settings(struct query *q, uint64_t dir)
 {
     const struct inode *in = peek(q, dir), *root = dir == q->top ? protected_root(q->f, in) : in;
@@ -495,6 +498,8 @@ static void emit_settings(struct query *q, uint64_t dir)
     if (!in)
         return;
     s.versioned = root && root->versioning;
+    if (root)
+        dir_settings_add_protection(root, &s);
     s.own_keys = ino_share(dir) && !ino_share(in->parent);
     s.retention = trash_retention(q->f, in, &from);
     s.has_retention = from == dir || dir == q->top;
@@ -503,7 +508,7 @@ static void emit_settings(struct query *q, uint64_t dir)
     if (in->class_id || dir == q->top)
         class_describe(q->f, in, &s);
     q->res->settings.items[q->res->settings.n++] = s;
-    q->bytes += SETTINGS_BYTES + (s.class_name.n ? 2U * CLASS_NAME_MAX : 0);
+    q->bytes += SETTINGS_BYTES + (s.class_name.n ? 2U * CLASS_NAME_MAX : 0) + (s.versioning || s.lock ? PROTECTION_BYTES : 0);
 }
 
 static void list_settings(struct query *q, struct wire_bin cursor)

@@ -6,8 +6,11 @@
  * Before the first of the three changes, they are saved together in the way that snapshots save any old row (a *pre-image*, or *kept* row;
  * see fsm_preimage.c). A snapshot that was taken below LEVEL_SAFEGUARDS may have missed such changes, so its settings are reported as
  * approximate. Each later snapshot has a marker row that says that they are exact.
+ *
+ * Versioning and lock settings are not part of that row. They are in the directory's inode, whose own pre-image has them.
  */
 #include "meta/class/class.h"
+#include "meta/snapshot/saved_protection.h"
 #include "meta/snapshot/snapshot_int.h"
 
 static struct key settings_key(uint64_t dir)
@@ -83,12 +86,30 @@ static bool read_kept(struct fsm *f, const struct snapshot *s, uint64_t dir, str
     return found;
 }
 
+bool saved_protection_read(struct fsm *f, uint64_t view, struct inode *out)
+{
+    struct kv_value row = {0};
+    const bool found = view_get(f, key_u64(TAB_INODE, view), &row) == 0 && inode_decode(value_slice(&row), view, out);
+
+    kv_value_free(&row);
+    return found;
+}
+
+void dir_settings_add_protection(const struct inode *dir, struct dir_settings *out)
+{
+    out->versioning = (uint32_t)dir->versioning;
+    out->lock = (uint32_t)dir->lock;
+    out->retain_for = dir->lock ? dir->retain_for : 0;
+    out->lock_idle = dir->lock ? dir->lock_idle : 0;
+}
+
 int dir_settings_list(struct fsm *f, uint64_t dir, struct wire_arena *a, struct snapshot_list_res *ret)
 {
     const struct snapshot *s = ino_is_view(dir) ? view_snapshot(f, dir) : NULL;
     const struct inode *in = s || !ino_is_view(dir) ? fsm_inode_get(f, dir) : NULL;
     uint64_t live = s ? view_true_ino(f, dir) : dir;
     struct quota_req deleted;
+    struct inode saved;
     bool kept;
 
     if (!in || !S_ISDIR(in->mode))
@@ -99,6 +120,7 @@ int dir_settings_list(struct fsm *f, uint64_t dir, struct wire_arena *a, struct 
         ret->settings = dir_settings_now(f, live);
     class_describe(f, in->class_id ? in : fsm_inode_get(f, live), &ret->settings);
     ret->settings.own_class = ret->settings.own_class && in->class_id;
+    dir_settings_add_protection(s && saved_protection_read(f, dir, &saved) ? &saved : in, &ret->settings);
     if (!kept && ret->approximate && trash_quota_get(f, live, &deleted)) {
         ret->settings.bytes = deleted.bytes;
         ret->settings.soft_bytes = deleted.soft_bytes;
