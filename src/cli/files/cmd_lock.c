@@ -6,8 +6,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "cli/mount/mount_request.h"
-#include "common/wire/retention.h"
+#include "cli/files/protection.h"
 
 static struct {
     const char *keep, *until, *idle, *max;
@@ -18,17 +17,10 @@ enum { SHOW, SET, UNSET, LOCK, REMOVE, HOLD, RELEASE };
 
 /* ---- output ---- */
 
-static const char *mode_name(uint32_t lock)
-{
-    if (lock & RETAIN_COMPLIANCE)
-        return "compliance";
-    return lock & RETAIN_GOVERNANCE ? "governance" : NULL;
-}
-
 static void print_directory(const struct retention_res *res)
 {
     char keep[DURATION_TEXT], idle[DURATION_TEXT];
-    const char *mode = mode_name(res->tree_lock);
+    const char *mode = retention_mode_name(res->tree_lock);
 
     (void)format_duration(res->keep_s, NS_PER_S, keep);
     if (!res->tree)
@@ -51,8 +43,9 @@ static void print_file(const struct retention_res *res)
     printf("%s", res->locked ? "locked" : "unlocked");
     if (res->lock & RETAIN_LEGAL_HOLD)
         printf("; legal hold");
-    if (mode_name(res->lock))
-        printf("; %s retention %s %s", mode_name(res->lock), res->locked ? "until" : "ended at", format_time(res->until, until));
+    if (retention_mode_name(res->lock))
+        printf("; %s retention %s %s", retention_mode_name(res->lock), res->locked ? "until" : "ended at",
+               format_time(res->until, until));
     printf("\n");
 }
 
@@ -60,40 +53,19 @@ static json_t *describe(const char *path, bool is_dir, const struct retention_re
 {
     if (is_dir)
         return json_pack("{s:o,s:b,s:b,s:s?,s:I,s:I}", "path", json_name(path), "write_once", (res->tree_lock & RETAIN_WRITE_ONCE) != 0,
-                         "object_lock", (res->tree_lock & RETAIN_OBJECT_LOCK) != 0, "mode", mode_name(res->tree_lock), "keep_s",
-                         (json_int_t)res->keep_s, "idle_s", (json_int_t)res->idle_s);
+                         "object_lock", (res->tree_lock & RETAIN_OBJECT_LOCK) != 0, "mode", retention_mode_name(res->tree_lock),
+                         "keep_s", (json_int_t)res->keep_s, "idle_s", (json_int_t)res->idle_s);
     return json_pack("{s:o,s:b,s:b,s:s?,s:o}", "path", json_name(path), "locked", res->locked, "legal_hold",
-                     (res->lock & RETAIN_LEGAL_HOLD) != 0, "mode", mode_name(res->lock), "until",
+                     (res->lock & RETAIN_LEGAL_HOLD) != 0, "mode", retention_mode_name(res->lock), "until",
                      res->until ? json_time(res->until) : json_null());
 }
 
-static const struct refusal {
-    int error;
-    enum failure code;
-    const char *text;
-} refusals[] = {
-    {-TC_E_PERM, FAIL_REFUSED, "its retention can only be extended in the same mode; governance mode yields to --bypass-governance"},
-    {-TC_E_ACCES, FAIL_PERMISSION, "this needs root outside a container and, unless it only locks files, a key with --governance"},
-    {-TC_E_NOLCK, FAIL_REFUSED, "it is not in a write-once directory or a bucket with object lock; see `tercet lock set`"},
-    {-TC_E_NODATA, FAIL_REFUSED, "its directory has no default retention; give --keep or --until"},
-    {-TC_E_OPNOTSUPP, FAIL_REFUSED, "compliance mode is off; an administrator can allow it with `tercet lock policy --max=DURATION`"},
-    {-TC_E_RANGE, FAIL_LIMIT, "that retention is longer than `tercet lock policy` allows, or than 200 years"},
-    {-TC_E_INVAL, FAIL_REFUSED, "that time has already passed"},
-    {-TC_E_BUSY, FAIL_AGAIN, "it is being written, recovered or counted; try again later"},
-    {-TC_E_MLINK, FAIL_REFUSED, "it has another hard link, possibly in the trash; replace it with a copy"},
-    {-TC_E_XDEV, FAIL_REFUSED, "it overlaps a versioned bucket or another write-once directory"},
-    {-TC_E_LIMIT, FAIL_LIMIT, "the cluster has too many versioned buckets and write-once directories"},
-    {-TC_E_VERSION, FAIL_TOO_OLD, "a metadata server is down or too old for locks; see `tercet status`"},
-    {-TC_E_BAD_MESSAGE, FAIL_TOO_OLD, "the metadata leader is too old for locks; see `tercet status`"},
-};
-
 static int refused(const struct cli *cli, const char *path, int r)
 {
-    for (const struct refusal *k = refusals; k < refusals + ARRAY_SIZE(refusals); k++) {
-        if (k->error == r)
-            return cli_fail(cli, k->code, "%s: %s", cli_quote(path), k->text);
-    }
-    return mount_report_error(cli, "locks", path, r);
+    enum failure code;
+    const char *why = retention_refusal(r, &code);
+
+    return why ? cli_fail(cli, code, "%s: %s", cli_quote(path), why) : mount_report_error(cli, "locks", path, r);
 }
 
 /* ---- files and directories ---- */

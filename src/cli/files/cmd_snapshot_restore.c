@@ -141,13 +141,13 @@ static void finish(struct restore *c)
         rollback_problem(&c->r, tc_strdup(c->r.path), tc_asprintf("cannot make the changes durable: %s", strerror(errno)));
 }
 
-static json_t *s3_notes_json(const struct rollback *r)
+static json_t *notes_json(const struct rollback_note *notes)
 {
     json_t *list = json_array();
 
-    for (const struct rollback_note *note = r->s3_notes; note; note = note->hh.next)
+    for (const struct rollback_note *note = notes; note; note = note->hh.next)
         json_array_append_new(list, json_pack("{s:o, s:s}", "path", json_name(note->path), "note", note->text));
-    return json_pack("{s:o, s:b}", "s3_notes", list, "s3_notes_truncated", r->s3_notes_truncated);
+    return list;
 }
 
 static void print_json(const struct restore *c)
@@ -163,7 +163,11 @@ static void print_json(const struct restore *c)
                   (json_int_t)r->deleted, "moved", (json_int_t)r->moved, "unchanged", (json_int_t)r->unchanged, "missing", missing,
                   "changes", r->changes);
     if (r->s3_notes)
-        json_object_update_new(o, s3_notes_json(r));
+        json_object_update_new(o, json_pack("{s:o, s:b}", "s3_notes", notes_json(r->s3_notes), "s3_notes_truncated",
+                                            r->s3_notes_truncated));
+    if (r->protection_notes)
+        json_object_update_new(o, json_pack("{s:o, s:b}", "protection_notes", notes_json(r->protection_notes), "protection_notes_truncated",
+                                            r->protection_notes_truncated));
     if (r->n_problems)
         json_object_update_new(o, json_pack("{s:s, s:s}", "code", failure_name(r->refused ? FAIL_QUOTA : FAIL_INCOMPLETE), "message",
                                             r->refused ? "the snapshot would exceed a quota" : "some paths cannot be restored"));
@@ -206,6 +210,10 @@ static void print_notes(const struct restore *c)
         cli_note(c->cli, "%s %s", cli_quote(note->path), note->text);
     if (notes && c->r.s3_notes_truncated)
         cli_note(c->cli, "the notes on the S3 access of further files are omitted");
+    for (const struct rollback_note *note = c->json ? NULL : c->r.protection_notes; note; note = note->hh.next)
+        cli_note(c->cli, "%s %s", cli_quote(note->path), note->text);
+    if (!c->json && c->r.protection_notes_truncated)
+        cli_note(c->cli, "the notes on the versions and locks of further files are omitted");
     if (c->r.top_settings_differ && !c->json)
         cli_note(c->cli, "%s itself keeps its present quota, class, snapshot schedule and trash retention, which differ from the "
                  "snapshot's",

@@ -24,7 +24,6 @@
 #include "namespace/journal_rule.h"
 
 #define PASSES_MAX 8
-#define NOTES_MAX 1000 /* about files; every bucket is named */
 
 /* ---- reports ---- */
 
@@ -111,16 +110,22 @@ void run_note_limits(struct run *x, const char *name, const struct stat *was, co
     free(path);
 }
 
-void rollback_notes_free(struct rollback *r)
+static void notes_free(struct rollback_note **list)
 {
-    struct rollback_note *note = r->s3_notes;
+    struct rollback_note *note = *list;
 
-    HASH_CLEAR(hh, r->s3_notes);
+    HASH_CLEAR(hh, *list);
     for (struct rollback_note *next; note; note = next) {
         next = note->hh.next;
         free(note->path);
         free(note);
     }
+}
+
+void rollback_notes_free(struct rollback *r)
+{
+    notes_free(&r->s3_notes);
+    notes_free(&r->protection_notes);
 }
 
 /* ---- what the caller may do ---- */
@@ -192,6 +197,21 @@ static int live_open(struct run *x, const char *name, struct stat *st)
     return -1;
 }
 
+/* The current directory gets its attributes last, but the files that return must not lie in one that is more open than theirs was. */
+static void dir_restrict(struct run *x)
+{
+    struct walk_level *l = walk_here(&x->walk);
+    char path[FD_PATH_MAX];
+    struct stat was, is;
+    mode_t excess;
+
+    if (!is_real(x) || !l->has[SAVED] || fstat(l->fd[SAVED], &was) < 0 || fstat(l->fd[LIVE], &is) < 0)
+        return;
+    excess = is.st_mode & ~was.st_mode & (S_IRWXG | S_IRWXO);
+    if (excess && caller_owns(&is) && chmod(fd_path(l->fd[LIVE], path), is.st_mode & 07777 & ~excess) == 0)
+        l->marks |= RESTRICTED;
+}
+
 static void enter(struct run *x, const char *name, int saved, int live, struct place *p, bool is_new)
 {
     int r = walk_enter(&x->walk, name, saved, live, p);
@@ -201,6 +221,7 @@ static void enter(struct run *x, const char *name, int saved, int live, struct p
         return;
     }
     walk_here(&x->walk)->marks |= is_new ? CREATED : 0;
+    dir_restrict(x);
     settings_enter(x, is_new);
 }
 
@@ -459,7 +480,8 @@ static void dir_attributes(struct run *x)
     r = r < 0 ? r : restore_limits_find(l->marks & CREATED ? -1 : to, "", was.st_mode, &limits);
     if (r == 0)
         run_note_limits(x, NULL, &was, &limits);
-    if (r == 0 && to >= 0 && (!mtime_would_change || caller_owns(&is)) && version_attrs_equal(from, &was, to, &is, &limits))
+    if (r == 0 && to >= 0 && !(l->marks & RESTRICTED) && (!mtime_would_change || caller_owns(&is)) &&
+        version_attrs_equal(from, &was, to, &is, &limits))
         return;
     if (r == 0 && is_real(x) && caller_owns(&is))
         r = version_attrs_copy(from, &was, to, &limits, step);
@@ -549,10 +571,12 @@ static void pass(struct run *x, enum pass_kind kind)
     r->unchanged = x->steps = 0;
     x->unfinished = false;
     err = top_enter(x, true, true);
-    if (err < 0)
+    if (err < 0) {
         run_problem(x, r->path, "cannot list the directory", err);
-    else
+    } else {
+        dir_restrict(x);
         settings_enter(x, false);
+    }
     while (x->walk.depth) {
         if (kind == PASS_REAL)
             progress_show("%" PRIu64 " restored, %" PRIu64 " deleted, %" PRIu64 " unchanged", r->restored, r->deleted, r->unchanged);
@@ -576,6 +600,7 @@ static void change_all(struct run *x)
     if (x->unfinished && !x->r->n_problems)
         run_problem(x, x->r->path, "entries were renamed during the restore; run it again", 0);
     settings_finish(x);
+    protection_finish(x);
 }
 
 void rollback_run(struct rollback *r)

@@ -7,7 +7,9 @@
  * Subdirectories also get back their attributes, quotas, snapshot schedules and trash retention. The rollback is not atomic, but it plans
  * first, and changes nothing if the result would exceed a quota. A dry run only reports the changes.
  *
- * S3 access that was revoked and lifecycle rules that were deleted do not come back (restore_limits.h).
+ * S3 access that was revoked and lifecycle rules that were deleted do not come back (restore_limits.h). Files that return to a
+ * versioned bucket become versions, a deleted write-once directory is write-once again, and locks that do not return with their
+ * files are named.
  */
 #pragma once
 
@@ -35,6 +37,8 @@ struct rollback {
         UT_hash_handle hh;
     } *s3_notes; /* the paths whose S3 access needs attention; the caller frees them */
     bool s3_notes_truncated;
+    struct rollback_note *protection_notes; /* likewise for versioning and locks; a path may have several */
+    bool protection_notes_truncated;
     json_t *changes; /* for the use of planned() */
     struct rollback_problem {
         char *path, *reason;

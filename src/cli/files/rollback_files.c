@@ -9,7 +9,6 @@
  * file that they could not create again, because they could not undo that.
  */
 #include "cli/files/rollback_int.h"
-#include "common/wire/retention.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -137,6 +136,8 @@ static struct tracked *in_the_way(struct run *x, const char *name, const struct 
 {
     struct tracked *t = track(x, is->st_ino);
 
+    if (S_ISREG(is->st_mode) && may_recreate(x, is) && (protection_here(x)->lock & RETAIN_OBJECT_LOCK))
+        return NULL; /* A locked version can be deleted, but not renamed. */
     if (!t->name)
         locate(x, t, walk_here(&x->walk)->place, name, NULL);
     return t->missing && !t->restored && is_at(x, t, name) ? t : NULL;
@@ -395,8 +396,10 @@ static bool move_back(struct run *x, struct slot *s, struct tracked *t)
     s->is = &s->moved;
     scope_grows(x, t->dir->quota, st.st_size > 0, true);
     run_changed(x, s->name, &x->r->moved);
-    if (same)
+    if (same) {
         matched(x, s->name, s->was, t->ino, true);
+        protection_file_restored(x, s->name, s->was);
+    }
     return same;
 }
 
@@ -498,6 +501,8 @@ static void slot_restore(struct run *x, struct slot *s, const struct match *m)
 
     if (!m)
         plan_growth(x, s);
+    if (r == 0 && s->is && !s->stray)
+        protection_keep_present(x, s->name, s->is);
     r = r < 0 ? r : is_real(x) ? replace(x, s, &ino) : slot_fill(x, s, -1, NULL, NULL, NULL);
     if (r < 0) {
         (void)snprintf(what, sizeof(what), "cannot restore%s%s", *s->step ? ": " : "", s->step);
@@ -507,6 +512,7 @@ static void slot_restore(struct run *x, struct slot *s, const struct match *m)
     if (!m || s->limits.object.is_private || s->limits.object.withheld) /* Otherwise a further link has the ACL of the first. */
         run_note_limits(x, s->name, s->was, &s->limits);
     matched(x, s->name, s->was, ino, true);
+    protection_file_restored(x, s->name, s->was);
     run_changed(x, s->name, &x->r->restored);
 }
 
@@ -590,6 +596,13 @@ void file_restore(struct run *x, const char *name, const struct stat *was, const
     count_leftover(x, s.is);
 }
 
+/* Returns like unlinkat(). */
+static int file_unlink(struct run *x, const char *name, const struct stat *is)
+{
+    protection_keep_present(x, name, is);
+    return unlinkat(here(x, LIVE), name, 0);
+}
+
 bool file_delete(struct run *x, const char *name, const struct stat *is, bool name_needed)
 {
     struct tracked *stray;
@@ -604,7 +617,7 @@ bool file_delete(struct run *x, const char *name, const struct stat *is, bool na
         return name_needed && (!is_real(x) || stray_make_way(x, stray, name));
     } else if (!may_recreate(x, is)) {
         needs_root(x, name, "was not deleted", is);
-    } else if (is_real(x) && unlinkat(here(x, LIVE), name, 0) < 0 && errno != ENOENT) {
+    } else if (is_real(x) && file_unlink(x, name, is) < 0 && errno != ENOENT) {
         run_problem(x, name, "cannot delete", -errno);
     } else {
         run_changed(x, name, &x->r->deleted);

@@ -2,12 +2,14 @@
 /*
  * The private interface between the parts of a snapshot rollback (rollback.h). rollback.c walks the two trees and handles directories,
  * rollback_files.c handles all other files, and rollback_settings.c handles quotas, snapshot schedules and trash retention.
+ * rollback_protection.c handles versioning and locks.
  *
  * A rollback makes several passes over the tree in the snapshot (SAVED) and the live tree (LIVE). The first ones are plans, which change
  * nothing. The caller in the caller_ functions is the user who runs the command, and a scope is a quota that covers part of the tree.
  */
 #pragma once
 
+#include "cli/files/protection.h"
 #include "cli/files/rollback.h"
 #include "cli/files/tree_walk.h"
 #include "cli/files/version_copy.h"
@@ -20,7 +22,10 @@ enum {
     ENTRIES_CHANGED = 4, /* Its entries have changed, or would, which changes its modification time. */
     CREATED = 8, /* This pass has created it. */
     NOT_WRITE_ONCE = 16, /* Its files need not be checked for locks. */
+    RESTRICTED = 32, /* It has already lost the permissions that it lacks in the snapshot. */
 };
+
+#define NOTES_MAX 1000 /* of each kind, about files; every directory is named */
 
 enum pass_kind {
     PASS_PLAN,    /* changes nothing and shows nothing */
@@ -46,6 +51,11 @@ struct run {
     struct known_settings *settings; /* the settings of directories, by inode number */
     struct quota_scope *quotas;
     enum { ADMIN_UNKNOWN, ADMIN_YES, ADMIN_NO } admin; /* whether the caller may change quotas */
+
+    /* rollback_protection.c */
+    const struct place *protection_place; /* the directory that was asked about last, and the answer */
+    struct protection protection;
+    struct lost_protection *lost; /* the directories that get their protection back after the last pass */
 };
 
 static inline int here(const struct run *x, enum side s)
@@ -88,6 +98,20 @@ bool file_moved_away(const struct run *x, const char *name, const struct stat *i
 void files_report_kept(struct run *x);
 void files_forget_plan(struct run *x); /* Discards what a pass that changed nothing has assumed about the files. */
 void files_free(struct run *x);
+
+/* ---- rollback_protection.c ---- */
+
+/* The versioning and the lock setting that apply to the current live directory. */
+const struct protection *protection_here(struct run *x);
+/* Call this before the live file @name is deleted or replaced. */
+void protection_keep_present(struct run *x, const char *name, const struct stat *is);
+/* @name has been restored or moved back, or would be. */
+void protection_file_restored(struct run *x, const char *name, const struct stat *was);
+/* The current directory had the settings @then. Returns true if it is going to get their protection back. */
+bool protection_enter(struct run *x, const struct dir_settings *then);
+void protection_finish(struct run *x); /* after the last real pass */
+/* Adds a note about @name, or about the current directory if @name is NULL. Takes @text. */
+void protection_note(struct run *x, const char *name, char *text);
 
 /* ---- rollback_settings.c ---- */
 

@@ -403,6 +403,12 @@ void settings_enter(struct run *x, bool is_new)
     if (l->has[SAVED] && !is_top)
         scope_count(x, 0);
     if (l->has[SAVED] && compare(x, is_new, &c)) {
+        if (protection_enter(x, &c.then->s))
+            count_change(x);
+        if (c.then->s.schedule.lock && !c.now->s.schedule.lock)
+            protection_note(x, NULL, protection_schedule_note(c.then->s.schedule.lock, c.then->s.schedule.lock_s));
+        else if (c.now->s.schedule.lock && !same_schedule(&c.then->s.schedule, &c.now->s.schedule))
+            protection_note(x, NULL, tc_strdup("keeps its present snapshot schedule, because that locks its snapshots"));
         if (c.class && !is_top)
             class_restore(x, &c, is_new);
         if (is_top)

@@ -78,7 +78,7 @@ def schedules(c: MirrorCluster, d: str) -> None:
     tercet('trash', 'restore', d + '/sub')
     assert set(schedule(d + '/sub')) == {'monthly', 'next'}
     schedule(d + '/sub', 'off')
-    c.tercet('snapshot', 'restore', d, 'scheduled')
+    assert 'no longer locks its snapshots' in c.tercet('snapshot', 'restore', d, 'scheduled').stdout
     assert set(schedule(d + '/sub')) == {'monthly', 'next'}
     print('ok: the lock of a schedule is neither copied nor rolled back')
 
