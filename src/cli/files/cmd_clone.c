@@ -5,6 +5,8 @@
  * DEST must not exist and must be on the same mount, through which all requests go. The metadata cluster builds the clone of a tree in
  * steps, as a hidden entry in the trash, and a last request gives it its name; after a failure or a signal, the entry is dropped. A single
  * file is cloned with copy_file_range(2), as cp(1) does, under a temporary name that is then renamed.
+ *
+ * A clone takes along no lock, no history and no setting of a directory, and the command says so.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -16,11 +18,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "cli/cluster/data.h"
+#include "cli/files/protection.h"
 #include "cli/files/version_copy.h"
-#include "cli/mount/mount_request.h"
 #include "cli/progress.h"
 
 struct clone {
@@ -209,18 +212,77 @@ static int clone_any(struct cli *cli, struct clone *c)
     return S_ISDIR(c->st.st_mode) ? tree_clone(c) : file_clone(c);
 }
 
+/* ---- what the clone lacks ---- */
+
+/* The protection of a source directory, which may be in a snapshot, or of the directory that contains a source file. */
+static struct protection source_protection(const struct clone *c)
+{
+    const struct snapshot_list_req req = {.has_ctx = true, .after = SNAPSHOT_LIST_SETTINGS};
+    int fd = open(S_ISDIR(c->st.st_mode) ? c->real : dirname(cli_keep(tc_strdup(c->real))), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    struct protection p = {0};
+    struct snapshot_list_res res;
+
+    if (!ino_is_view(c->st.st_ino))
+        p = protection_at(fd);
+    else if (mount_request(fd, MSG_SNAPSHOT_LIST, &req, &res) == 0)
+        p = protection_of(&res.settings);
+    close_fd(&fd);
+    return p;
+}
+
+/* A file in a snapshot counts if its original was locked then, and that lock would still run. */
+static bool source_is_locked(const struct clone *c)
+{
+    int fd = S_ISREG(c->st.st_mode) ? open(c->real, O_RDONLY | O_NONBLOCK | O_CLOEXEC) : -1;
+    struct retention_res res;
+    const bool locked = fd >= 0 && mount_request(fd, MSG_RETENTION_GET, &(struct retention_get_req){.has_ctx = true}, &res) == 0 &&
+                        (res.locked || (res.had_lock & RETAIN_LEGAL_HOLD) || res.had_until / NS_PER_S > (uint64_t)time(NULL));
+
+    close_fd(&fd);
+    return locked;
+}
+
+/* Returns a list of sentences. Finding the settings of subdirectories would take a walk of the tree, so their note is unconditional. */
+static json_t *losses(const struct clone *c)
+{
+    const struct protection from = source_protection(c);
+    const bool locked = source_is_locked(c), is_dir = S_ISDIR(c->st.st_mode);
+    json_t *notes = json_array();
+    char text[PROTECTION_TEXT];
+
+    if (locked || from.versioning || (is_dir ? from.lock : from.lock & RETAIN_MODES)) {
+        const struct protection to = protection_at(c->dir);
+        const char *lacks = !from.versioning ? "retentions or legal holds" : "earlier versions, retentions or legal holds";
+
+        json_array_append_new(notes, json_sprintf("the source is %s, but the clone has none of its %s",
+                                                  locked ? "locked" : protection_text(&from, text), lacks));
+        if (to.versioning || (to.lock & RETAIN_MODES))
+            json_array_append_new(notes, json_sprintf("the clone follows its directory, which is %s", protection_text(&to, text)));
+        else
+            json_array_append_new(notes, json_string("the clone is neither locked nor versioned"));
+    }
+    if (is_dir)
+        json_array_append_new(notes, json_string("quotas, storage classes, snapshot schedules, trash retentions, versioning and locks "
+                                                 "within the source are not cloned"));
+    return notes;
+}
+
 static void print(const struct clone *c, double seconds, bool json)
 {
+    json_t *notes = losses(c);
     char bytes[16], files[32];
 
     if (json)
-        json_print(json_pack("{s:o, s:I, s:I, s:I, s:I, s:I}", "path", json_name(c->to), "files", (json_int_t)c->files, "directories",
+        json_print(json_pack("{s:o, s:I, s:I, s:I, s:I, s:I, s:O}", "path", json_name(c->to), "files", (json_int_t)c->files, "directories",
                              (json_int_t)c->dirs, "shared", (json_int_t)c->shared, "copied", (json_int_t)c->copied, "ms",
-                             (json_int_t)(seconds * 1000)));
+                             (json_int_t)(seconds * 1000), "notes", notes));
     else
         printf("Created %s: %s file%s, %s %s, in %.1f s\n", cli_quote(c->to), format_count(c->files, files), plural(c->files),
                format_bytes(c->copied ? c->copied : c->shared, bytes), c->copied ? "copied" : "shared", seconds);
     (void)fflush(stdout);
+    for (size_t i = 0; !json && i < json_array_size(notes); i++)
+        cli_note(c->cli, "%s", json_string_value(json_array_get(notes, i)));
+    json_decref(notes);
     if (c->coded)
         cli_note(c->cli, "%s has the class default, but %s file%s in it may share erasure-coded data, which does not return to replicas; "
                  "to get those, copy with cp -a instead", cli_quote(c->to), format_count(c->coded, files), plural(c->coded));
@@ -249,7 +311,8 @@ const struct family clone_command = {
     .name = "clone",
     .brief = "make a copy-on-write copy of a file or directory",
     .summary = "Make DEST a point-in-time copy of the file or directory SOURCE without copying any data. The two share their blocks\n"
-               "until one of them is written. Owners, modes, times and links are preserved.\n"
+               "until one of them is written. Owners, modes, times and links are preserved, but not locks, versions or the\n"
+               "settings of directories.\n"
                "DEST must not exist and must be on the same mount; it appears atomically. SOURCE may be inside a snapshot.",
     .examples = "tercet clone /mnt/tercet/vm/base.img /mnt/tercet/vm/test.img",
     .commands = ONE_ROW(.args = "SOURCE DEST", .needs = NEEDS_MOUNT, .changes = true, .run = run),
