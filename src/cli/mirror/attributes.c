@@ -117,6 +117,31 @@ static const char *proc_path(int dir, const char *name, char out[PROC_PATH_MAX])
     return out;
 }
 
+/* The group bits of a file with an ACL are its mask. Without the ACL, a named user or group would count as the group or as others. */
+int stat_absorb_acl(int dir, const char *name, uint32_t without, struct stat *st)
+{
+    static uint8_t value[XATTR_SIZE_MAX];
+    const mode_t mask = (st->st_mode & S_IRWXG) >> 3;
+    mode_t group = mask, others = st->st_mode & S_IRWXO;
+    char path[PROC_PATH_MAX];
+    struct acl_item item;
+    ssize_t n;
+
+    if (xattr_is_copied(ACL_ACCESS, without) || S_ISLNK(st->st_mode))
+        return 0;
+    n = lgetxattr(proc_path(dir, name, path), ACL_ACCESS, value, sizeof(value));
+    if (n < 0 || acl_check((struct wire_bin){value, (uint32_t)n}) < 0)
+        return n >= 0 || errno == ENODATA || errno == EOPNOTSUPP ? 0 : -1;
+    for (uint32_t i = 0; acl_item((struct wire_bin){value, (uint32_t)n}, i, &item); i++) {
+        if (item.tag == ACL_USER || item.tag == ACL_GROUP_OBJ)
+            group &= item.perm;
+        if (item.tag == ACL_USER || item.tag == ACL_GROUP)
+            others &= item.perm & mask;
+    }
+    st->st_mode = (st->st_mode & ~(mode_t)(S_IRWXG | S_IRWXO)) | group << 3 | others;
+    return 0;
+}
+
 static int xattrs_read(const char *path, uint32_t without, struct wire_arena *pool, struct wire_bin *ret)
 {
     static char list[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
@@ -193,7 +218,7 @@ int attributes_read(int dir, const char *name, uint32_t without, struct wire_are
     char path[PROC_PATH_MAX], target[PATH_MAX];
     struct stat st;
 
-    if (fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
+    if (fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) < 0 || stat_absorb_acl(dir, name, without, &st) < 0)
         return -1;
     stat_reduce(&st, without);
     *ret = (struct attributes){.mode = st.st_mode, .uid = st.st_uid, .gid = st.st_gid, .rdev = st.st_rdev, .mtime = st.st_mtim,

@@ -27,6 +27,8 @@ bool xattr_is_copied(const char *name, uint32_t without);
 bool xattr_is_alias(const char *name);
 /* Changes the attributes of a file at the source into those that its copy gets. */
 void stat_reduce(struct stat *st, uint32_t without);
+/* If the copy of @name lacks its ACL, takes those permissions out of @st that the ACL denies to anyone. Call it before stat_reduce(). */
+TC_MUST_CHECK int stat_absorb_acl(int dir, const char *name, uint32_t without, struct stat *st);
 
 struct attributes {
     uint32_t mode, uid, gid;

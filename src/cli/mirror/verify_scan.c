@@ -228,6 +228,8 @@ static int describe(struct scan *s, struct scan_entry *ret)
     if (S_ISDIR(s->st.st_mode) && s->st.st_dev != s->dev)
         return mirror_fail_as(FAIL_REFUSED, "%s is a mount point", quoted_path(s));
     st = s->st;
+    if (s->is_source && stat_absorb_acl(s->dir, s->name, s->without, &st) < 0)
+        return mirror_fail_errno("cannot read the ACL of %s", quoted_path(s));
     if (s->without)
         stat_reduce(&st, s->without);
     *ret = (struct scan_entry){
