@@ -6,7 +6,7 @@
  *
  * At the source, `add` and `remove` manage a mirror's definition and systemd timers, `run` updates the copy, `verify` compares or repairs
  * it, and `status` shows its lag and last results. At the destination, `serve` receives a run, and `finish` completes an interrupted one
- * without the source. After a restore from the copy, `settings` reapplies the quotas, snapshot schedules and trash retentions.
+ * without the source. After a restore from the copy, `settings` reapplies the settings of the directories.
  */
 #include <libgen.h>
 #include <time.h>
@@ -121,15 +121,26 @@ static int read_retention(struct mirror_cmd *c, uint64_t *keep_s, uint64_t *lock
     return c->compliance && !*lock_s ? cli_usage_error(c->cli, "--compliance needs --lock=TIME") : 0;
 }
 
-static const char *versions_warning(const struct sender *s)
+static const char *source_path(const struct sender *s, const char *path)
 {
     const char *source = s->source.mirror->source;
 
-    if (!s->versioned || s->source.mirror->without_versions)
+    return cli_quote(strcmp(path, ".") == 0 ? source : cli_keep(tc_asprintf("%s/%s", source, path)));
+}
+
+static const char *versions_warning(const struct sender *s)
+{
+    if (!s->protected.versioned || s->source.mirror->without_versions)
         return NULL;
     return cli_keep(tc_asprintf("%s is versioned, and a mirror copies only its current files, without their locks; to accept that, add the "
-                                "mirror with --without=versions",
-                                cli_quote(strcmp(s->versioned, ".") == 0 ? source : cli_keep(tc_asprintf("%s/%s", source, s->versioned)))));
+                                "mirror with --without=versions", source_path(s, s->protected.versioned)));
+}
+
+static void note_write_once(const struct sender *s)
+{
+    if (s->protected.write_once && !s->source.mirror->without_versions)
+        mirror_note("%s is write-once. A mirror records that setting, but not the retention dates and legal holds of the files, and the "
+                    "copy is not locked; to accept that, add the mirror with --without=versions", source_path(s, s->protected.write_once));
 }
 
 /* ---- add ---- */
@@ -190,7 +201,7 @@ static int check_definition(struct mirror_cmd *c)
 static int try_source(struct sender *s)
 {
     int top = source_enter(&s->source, s->source.snapshots[0].id);
-    char *settings = top < 0 ? NULL : settings_collect(top, &s->versioned);
+    char *settings = top < 0 ? NULL : settings_collect(top, &s->protected);
     int r = !settings ? -1 : versions_warning(s) ? mirror_fail_as(FAIL_UNCONFIRMED, "%s", versions_warning(s)) : 0;
 
     close_fd(&top);
@@ -235,8 +246,10 @@ static int add_mirror(struct mirror_cmd *c, uint32_t without)
         if (s.source.snapshots[0].added && !mirrors_has(&c->store, c->mirror.name))
             (void)!source_keep_only(&s.source, none, none); /* A mirror that does not exist must not raise an alert. */
     }
-    if (r == 0)
+    if (r == 0) {
         record_loss(c, &s);
+        note_write_once(&s);
+    }
     needs_repair = !s.far.empty && !source_has(&s.source, s.far.copied);
     sender_close(&s);
     if (r == 0)
@@ -305,6 +318,7 @@ static int do_run(struct mirror_cmd *c)
     note_displaced(c, &s);
     if (versions_warning(&s))
         mirror_note("%s", versions_warning(&s));
+    note_write_once(&s);
     if (r < 0)
         return failed(c);
     print_run(c, &s);
@@ -599,7 +613,7 @@ static const struct subcommand subcommands[] = {
      RECEIVE(DO_SERVE)},
     {"finish", "DEST", "at the destination: complete an interrupted run without the source", "retention lock compliance after",
      RECEIVE(DO_FINISH)},
-    {"settings", "FILE DIR", "after a restore: apply the quotas, schedules and retentions in DEST/settings.json", "own-keys servers",
+    {"settings", "FILE DIR", "after a restore: apply the quotas, locks and other settings in DEST/settings.json", "own-keys servers",
      .needs = NEEDS_MOUNT, .changes = true, .run = do_settings},
     {0},
 };

@@ -13,7 +13,6 @@
 #include "cli/mirror/blocks.h"
 #include "cli/mirror/diff.h"
 #include "cli/mirror/sender.h"
-#include "cli/mirror/settings.h"
 #include "cli/progress.h"
 
 #define NOTES_MAX 100u /* A run names this many skipped files besides the first. A verification lists all. */
@@ -159,7 +158,7 @@ static int transfer_init(struct transfer *t, struct sender *s, struct plan *plan
     *t = (struct transfer){.s = s, .plan = plan, .target = target, .buffer = tc_malloc(CHUNK_SIZE)};
     for (int side = 0; side < PLAN_SIDES; side++)
         t->trees[side] = (struct plan_tree){.plan = plan, .side = side, .top = top[side]};
-    t->settings = top[NEW] < 0 ? NULL : settings_collect(top[NEW], &s->versioned);
+    t->settings = top[NEW] < 0 ? NULL : settings_collect(top[NEW], &s->protected);
     return t->settings ? 0 : -1;
 }
 

@@ -12,6 +12,7 @@
 
 #include "cli/mirror/channel.h"
 #include "cli/mirror/mirrors.h"
+#include "cli/mirror/settings.h"
 
 struct source_snapshot {
     struct frame_snapshot id;
@@ -60,7 +61,7 @@ struct sender {
     uint64_t changes, data_bytes; /* that were sent */
     /* For the summary: the trees were walked instead of using the index, an interrupted run was resumed, and the copy was repaired. */
     bool walked, resumed, repaired;
-    const char *versioned; /* a versioned directory in the source, relative to that, or NULL */
+    struct protected_paths protected; /* relative to the source */
     char displaced[64]; /* the directory in DEST with the files that a repair has taken out of the tree, or empty */
 };
 

@@ -8,6 +8,7 @@
 
 #include "admin/keys.h"
 #include "cli/cluster/data.h"
+#include "cli/files/protection.h"
 #include "cli/mirror/diff.h"
 #include "cli/mirror/document.h"
 #include "cli/mount/mount_cluster.h"
@@ -56,8 +57,32 @@ static char *path_decode(const char *text)
 
 struct collection {
     json_t *list;
-    const char *versioned;
+    struct protected_paths protected;
 };
+
+/* The object is empty if @lock has no mode. */
+static json_t *retention_json(uint32_t lock, uint64_t keep_s)
+{
+    if (!(lock & RETAIN_MODES))
+        return json_object();
+    return json_pack("{s:I,s:b}", "keep_seconds", (json_int_t)keep_s, "compliance", (lock & RETAIN_COMPLIANCE) != 0);
+}
+
+static void add_protection(struct collection *all, const char *path, const struct dir_settings *s, json_t *o)
+{
+    if (s->versioned && !all->protected.versioned)
+        all->protected.versioned = cli_keep(tc_strdup(path));
+    if ((s->lock & RETAIN_WRITE_ONCE) && !all->protected.write_once)
+        all->protected.write_once = cli_keep(tc_strdup(path));
+    if (s->versioned && s->versioning != VERSIONING_SUSPENDED) /* A leader of release 0.4.0 tells only the former. */
+        json_object_set_new(o, "versioned", json_true());
+    if (s->lock)
+        json_object_set_new(o, s->lock & RETAIN_WRITE_ONCE ? "write_once" : "object_lock", retention_json(s->lock, s->retain_for));
+    if (s->lock_idle)
+        json_object_set_new(json_object_get(o, "write_once"), "idle_seconds", json_integer((json_int_t)s->lock_idle));
+    if (s->schedule.lock)
+        json_object_set_new(o, "snapshot_lock", retention_json(s->schedule.lock, s->schedule.lock_s));
+}
 
 static void add_directory(void *arg, const char *path, const struct dir_settings *s)
 {
@@ -65,8 +90,6 @@ static void add_directory(void *arg, const char *path, const struct dir_settings
     json_t *o = json_pack("{s:o}", "path", path_encode(path)), *schedule = json_object();
     struct collection *all = arg;
 
-    if (s->versioned && !all->versioned)
-        all->versioned = cli_keep(tc_strdup(path));
     if (s->bytes || s->soft_bytes || s->files || s->soft_files)
         json_object_set_new(o, "quota", json_pack("{s:I,s:I,s:I,s:I}", "hard_bytes", (json_int_t)s->bytes, "soft_bytes",
                                                   (json_int_t)s->soft_bytes, "hard_files", (json_int_t)s->files, "soft_files",
@@ -84,18 +107,19 @@ static void add_directory(void *arg, const char *path, const struct dir_settings
         json_object_set_new(o, "class", json_stringn(s->class_name.p, s->class_name.n));
     if (s->own_keys)
         json_object_set_new(o, "own_keys", json_true());
-    if (json_object_size(o) > 1) /* Versioning and locks are not restored from a mirror. */
+    add_protection(all, path, s, o);
+    if (json_object_size(o) > 1)
         json_array_append(all->list, o);
     json_decref(o);
 }
 
-char *settings_collect(int top, const char **out_versioned)
+char *settings_collect(int top, struct protected_paths *out_protected)
 {
     json_t *list = json_array(), *doc = json_pack("{s:i,s:o}", "format", SETTINGS_FORMAT, "directories", list);
     struct collection all = {.list = list};
     char *text = diff_settings(top, add_directory, &all) < 0 ? NULL : json_dumps(doc, JSON_INDENT(2));
 
-    *out_versioned = all.versioned;
+    *out_protected = all.protected;
     json_decref(doc);
     if (text && strlen(text) > SETTINGS_BYTES_MAX) {
         (void)mirror_fail_as(FAIL_LIMIT, "the settings of the directories exceed 8 MiB; mirror the subdirectories separately");
@@ -120,6 +144,12 @@ static const struct field schedule_fields[] = {
     {.key = "monthly", .type = FIELD_NUMBER_OR_ALL, .max = SCHEDULE_ALL - 1},
     {0},
 };
+static const struct field retention_fields[] = {
+    {.key = "keep_seconds", .type = FIELD_NUMBER, .max = RETAIN_MAX_S},
+    {.key = "compliance", .type = FIELD_FLAG},
+    {.key = "idle_seconds", .type = FIELD_NUMBER, .max = WRITE_ONCE_IDLE_MAX_S},
+    {0},
+};
 static const struct field directory_fields[] = {
     {.key = "path", .type = FIELD_TEXT, .required = true},
     {.key = "quota", .type = FIELD_OBJECT, .members = quota_fields},
@@ -127,6 +157,10 @@ static const struct field directory_fields[] = {
     {.key = "trash_keep_seconds", .type = FIELD_NUMBER},
     {.key = "class", .type = FIELD_TEXT},
     {.key = "own_keys", .type = FIELD_FLAG},
+    {.key = "versioned", .type = FIELD_FLAG},
+    {.key = "object_lock", .type = FIELD_OBJECT, .members = retention_fields},
+    {.key = "write_once", .type = FIELD_OBJECT, .members = retention_fields},
+    {.key = "snapshot_lock", .type = FIELD_OBJECT, .members = retention_fields},
     {0},
 };
 static const struct field settings_fields[] = {
@@ -235,12 +269,61 @@ static int create_with_class(struct restorer *t, const char *path, const json_t 
     return r;
 }
 
-static int restore_schedule(int fd, const json_t *schedule)
+/* Reads an object that retention_json() has made, or NULL. The result has the flag @kind too if there is such an object. */
+static struct protection retention_read(const json_t *o, uint32_t kind)
 {
+    struct protection p = {.lock = o ? kind : 0, .keep_s = json_u64(o, "keep_seconds", 0), .idle_s = json_u64(o, "idle_seconds", 0)};
+
+    if (p.keep_s)
+        p.lock |= json_is_true(json_object_get(o, "compliance")) ? RETAIN_COMPLIANCE : RETAIN_GOVERNANCE;
+    return p;
+}
+
+static int restore_protection(const struct restorer *t, int fd, const char *path, const json_t *o)
+{
+    const json_t *object_lock = json_object_get(o, "object_lock");
+    const bool versioned = object_lock || json_is_true(json_object_get(o, "versioned"));
+    struct protection now, want = versioned ? retention_read(object_lock, RETAIN_OBJECT_LOCK)
+                                            : retention_read(json_object_get(o, "write_once"), RETAIN_WRITE_ONCE);
+    char text[PROTECTION_TEXT], *obstacle;
+
+    if (!versioned && !want.lock)
+        return 0;
+    want.versioning = versioned ? VERSIONING_ENABLED : VERSIONING_OFF;
+    if (want.lock)
+        cli_note(t->context->cli, "the files in %s lack the retention dates and legal holds that they had, because a mirror does not copy "
+                 "those; set them again with `tercet lock`", cli_quote(path));
+    now = protection_at(fd);
+    if (protection_covers(&now, &want))
+        return 0;
+    obstacle = protection_restore(fd, &want);
+    if (obstacle && *mirror_error()) { /* Only the first failure would be reported. */
+        (void)cli_fail(t->context->cli, mirror_failure(), "%s: %s", cli_quote(path), mirror_error());
+        mirror_error_clear();
+    }
+    if (obstacle)
+        return mirror_fail_as(FAIL_INCOMPLETE, "it %s", cli_keep(obstacle));
+    printf("%s is %s again, so its files will be locked for that long\n", cli_quote(path), protection_text(&want, text));
+    return 0;
+}
+
+/* As in a rollback, a schedule that locks its snapshots is neither set nor changed. */
+static int restore_schedule(const struct restorer *t, int fd, const char *path, const json_t *o)
+{
+    const json_t *schedule = json_object_get(o, "snapshot_schedule");
+    const struct protection lock = retention_read(json_object_get(o, "snapshot_lock"), 0);
+    struct snapshot_list_res now;
     struct snapshot_req req = {.has_ctx = true, .name = wire_str_of(""), .has_schedule = true};
     uint32_t *const kept[] = {&req.schedule.hourly, &req.schedule.daily, &req.schedule.weekly, &req.schedule.monthly};
     struct entry_res res;
 
+    if (mount_request(fd, MSG_SNAPSHOT_LIST, &(struct snapshot_list_req){.has_ctx = true, .after = UINT32_MAX}, &now) == 0 &&
+        now.schedule.lock) {
+        cli_note(t->context->cli, "%s keeps its present snapshot schedule, because that locks its snapshots", cli_quote(path));
+        return 0;
+    }
+    if (lock.lock)
+        cli_note(t->context->cli, "%s %s", cli_quote(path), cli_keep(protection_schedule_note(lock.lock, lock.keep_s)));
     for (size_t i = 0; i < ARRAY_SIZE(periods); i++)
         *kept[i] = json_is_string(json_object_get(schedule, periods[i])) ? SCHEDULE_ALL : (uint32_t)json_u64(schedule, periods[i], 0);
     return refused("snapshot schedule", mount_request(fd, MSG_SNAPSHOT, &req, &res));
@@ -264,12 +347,14 @@ static int restore_directory(struct restorer *t, const char *path, const json_t 
     if (*json_text(o, "class", ""))
         r |= restore_class(t, st.st_ino, json_text(o, "class", ""));
     if (schedule)
-        r |= restore_schedule(fd, schedule);
+        r |= restore_schedule(t, fd, path, o);
     if (json_object_get(o, "trash_keep_seconds"))
         r |= refused("trash retention", mount_request(fd, MSG_TRASH, &keep, &res));
     if (json_is_true(json_object_get(o, "own_keys")) && !ino_share(st.st_ino))
         r = mirror_fail_as(FAIL_REFUSED, "it had its own keys, but is an ordinary directory now; delete it, run this command with "
                            "--own-keys, and copy its files again");
+    else /* Locks would prevent that. */
+        r |= restore_protection(t, fd, path, o);
     close_fd(&fd);
     return r;
 }

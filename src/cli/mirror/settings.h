@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Saves and restores the settings of mirrored directories that are not file attributes: quotas, snapshot schedules, trash retention, and
- * whether a directory has its own keys. They travel with the copy as DEST/settings.json.
+ * Saves and restores the settings of mirrored directories that are not file attributes: quotas, snapshot schedules, trash retention,
+ * classes, versioning, lock settings, and whether a directory has its own keys. They travel with the copy as DEST/settings.json. The locks
+ * of individual files do not, because finding them would take a walk of the tree in every run.
  *
  * The sender collects them for every run. They are not applied at the destination: `tercet mirror settings` applies the file to a tree that
  * was restored from the copy, and does not trust its paths.
@@ -10,8 +11,13 @@
 
 #include "cli/dispatch/command.h"
 
+/* The paths of the first directories of which a copy lacks the history or the locks, or NULL. They last until the process exits. */
+struct protected_paths {
+    const char *versioned, *write_once;
+};
+
 /* The document for the directories in the snapshot @top, which the caller frees. Returns NULL after mirror_fail_as(). */
-char *settings_collect(int top, const char **out_versioned); /* That is the path of a versioned directory in it, or NULL. */
+char *settings_collect(int top, struct protected_paths *out_protected);
 
 /*
  * Carries out `tercet mirror settings FILE DIR`, and returns an exit status. With @own_keys, it only creates the directories that have
