@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "cli/cluster/recover.h"
 #include "cli/cluster/running_servers.h"
 #include "cli/cluster/saved_metadata.h"
 #include "common/env/os_env.h"
@@ -36,7 +37,7 @@ static int quorum_is_lost(const struct context *c, const struct replica_status *
 struct ahead {
     enum placement placement;
     struct buf *map; /* the stores'; NULL: not asked */
-    uint64_t age;
+    uint64_t age, time; /* of the database */
     uint64_t cluster;
     bool knows_deletions; /* of snapshots (PROTOCOL 17.5) */
     uint32_t map_level;   /* that it takes to adopt the map */
@@ -76,6 +77,7 @@ static int store_look(const struct context *c, const char *dir, const char *path
         status = stores_map_for_restore(c->cli, c->f, c->members.config, &o, &ahead->map);
         ahead->map_level = fsm_adoption_level(g, (struct wire_bin){ahead->map->data, ahead->map->len});
         ahead->age = g ? env_realtime(c->env) - MIN(env_realtime(c->env), fsm_clock(fsm)) : 0;
+        ahead->time = g ? fsm_clock(fsm) : 0;
         ahead->knows_deletions = fsm_level(fsm) >= LEVEL_REBUILD || restore_map_lists_snapshots(ahead->map);
     }
     fsm_close(fsm);
@@ -168,9 +170,14 @@ static void say_what(const struct replica_status *s, uint32_t id, const char *di
            "This server will become the ONLY metadata server.\n"
            "  - Any change that reached neither this server nor the log on the storage nodes IS LOST.\n"
            "    If several servers survive, recover the one with the highest term, and among those the longest log.\n"
-           "    Keys revoked in the lost changes become valid again.\n"
            "  - Clients reconnect automatically, but may lose data that they had not synced.\n"
            "  - The other servers must NEVER be started again with their current data directories. Move those aside.\n");
+}
+
+/* The log may continue beyond the database, whose last change was at @time. */
+static const char *last_change_text(uint64_t time)
+{
+    return time ? cli_keep(tc_asprintf("%s or later", format_time(time, (char[TIME_TEXT]){0}))) : "the last entry of this log";
 }
 
 enum mode { SHOW, SHOW_AND_WRITE, WRITE /* for `tercet recover` */ };
@@ -212,6 +219,7 @@ static int recover_open(const struct context *c, const struct config_node *node,
                  "with the wrong content; delete them again after the recovery");
     if (status == 0 && mode != WRITE) {
         say_what(&s, node->id, node->data, applied);
+        recover_print_protections(last_change_text(ahead.time));
         if (mode == SHOW)
             status = cli_fail(c->cli, FAIL_UNCONFIRMED, "nothing was changed. To proceed, add --yes-i-lose-data");
     }

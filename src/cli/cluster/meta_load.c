@@ -425,14 +425,13 @@ int meta_load_file(struct context *c, const char *file, enum placement placement
     if (status == 0)
         status = load_run(c, &in, begun);
     if (status == 0)
-        printf("Loaded the metadata as of log entry %" PRIu64 ". Storage nodes and clients reconnect automatically.\n%s\n"
-               "Access control has reverted to the time of the dump: keys revoked since then are valid again, plaintext may be\n"
-               "allowed again, and keys added or renewed since then must be added or renewed again. Check `tercet key list`.\n",
+        printf("Loaded the metadata as of log entry %" PRIu64 ". Storage nodes and clients reconnect automatically.\n%s\n",
                in.head.index, in.snapshots ? "The snapshots in the dump were restored, except those that have been deleted since."
                                            : "No snapshots were restored, because it is not known which of them are still intact.");
     if (status == 0) {
         json_t *salvage;
 
+        recover_print_protections(format_time(in.head.time, (char[TIME_TEXT]){0}));
         (void)fflush(stdout);
         salvage = salvage_report(c);
         salvage_print(salvage);

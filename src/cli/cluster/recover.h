@@ -38,6 +38,8 @@ json_t *recover_report_load(const char *dir); /* NULL: there is none */
 int recover_report_save(const struct cli *cli, const char *dir, const json_t *report);
 /* Adds "holder_groups" to @report, if the cluster has any. */
 void recover_add_holders(json_t *report, struct holder_losses holders);
+/* Says which protections are lost with the changes after the time @since, and what to check. */
+void recover_print_protections(const char *since);
 void recover_print_plan(const json_t *report);
 void recover_print_result(const json_t *report, const char *dir);
 void salvage_print(const json_t *report); /* from salvage_report() */

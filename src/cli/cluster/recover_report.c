@@ -164,12 +164,25 @@ void salvage_print(const json_t *report)
                "deletes none of it. Run `tercet salvage` later.\n", json_text(report, "blocked", "the comparison is still running"));
 }
 
+void recover_print_protections(const char *since)
+{
+    printf("Every protection reverts to its state of %s. Repeat what was done after that time:\n"
+           "  - Later locks, legal holds, versions and lock settings are lost, and locks that were lifted return.\n"
+           "    Check `tercet lock show --recursive`, `tercet lock policy`, `tercet snapshot list` and the versioning of buckets.\n"
+           "  - Access that was withdrawn is open again. Check modes, owners and ACLs, and the ACLs and policies in S3.\n"
+           "  - Client keys revoked since then are valid again, newer ones are not, and plaintext may be allowed again.\n"
+           "    Check `tercet key list`.\n"
+           "  - Quotas, storage classes, trash retentions and snapshot schedules have their earlier values.\n", since);
+}
+
 static void print_unknown(const json_t *metadata)
 {
-    if (json_is_object(metadata))
-        printf("Changes that the lost servers made after %s cannot be listed, because they may have reached neither this server nor "
-               "the storage nodes.\n",
-               json_text(metadata, "known_until", "?"));
+    if (!json_is_object(metadata))
+        return;
+    printf("Changes that the lost servers made after %s cannot be listed, because they may have reached neither this server nor "
+           "the storage nodes.\n",
+           json_text(metadata, "known_until", "?"));
+    recover_print_protections(json_text(metadata, "known_until", "?"));
 }
 
 static void print_servers(const json_t *list, const char *kind)

@@ -149,13 +149,14 @@ static void tell_plan(const struct rebuild *r, const struct dump_input *in, cons
            "  - Renames and changes of attributes are undone.\n"
            "  - Files modified since then have their newer content, normally up to their old size.\n"
            "  - Files deleted since then reappear. Their content is intact if the trash still held it, and zeros otherwise.\n"
-           "  - Quotas, schedules and client keys revert, so a key that was revoked since then works again.\n"
            "  - %s\n\n",
            format_time(time, when), format_duration(MAX(age / unit, UINT64_C(1)), unit * NS_PER_S, ago),
            format_bytes(copy->info.bytes, size), format_time(copy->info.time, taken), cli_quote(r->saved.nodes[copy->node].name),
            in->head.index - copy->info.index,
            in->snapshots ? "Snapshots taken since then are lost, and those deleted since then stay deleted."
                          : "ALL snapshots are lost, because the cluster had not been fully upgraded.");
+    recover_print_protections(when);
+    putchar('\n');
     (void)fflush(stdout);
 }
 
