@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests `tercet versions`, the file API, rollbacks, clones, the trash and mirrors in a versioned bucket."""
+import errno
 import json
 import os
 import shutil
@@ -8,7 +9,7 @@ from typing import Any
 
 import suite
 from callers import run_as, tercet
-from cluster import read, sh, write
+from cluster import fails_with, read, sh, write
 from gateway import Gateway
 from mirrors import MirrorCluster, judge
 from s3 import Client, S3Gateway, make_key
@@ -47,6 +48,11 @@ class Site:
         if versioned:
             set_versioning(self.s3, name).expect()
         return f'{self.top}/{name}'
+
+    def lock(self, name: str) -> None:
+        rule = '<Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>30</Days></DefaultRetention></Rule>'
+        body = f'<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>{rule}</ObjectLockConfiguration>'
+        self.s3.request('PUT', '/' + name, body.encode(), {'object-lock': ''}).expect()
 
     def history(self, path: str) -> list[list[Any]]:
         """What all three interfaces list for /BUCKET/KEY."""
@@ -226,10 +232,73 @@ def mirrors(s: Site) -> None:
     print('ok: mirrors')
 
 
+@suite.case
+def rollback_keeps_versions(s: Site) -> None:
+    """What returns, what is moved back and what makes way all outlast the next write through a mount."""
+    d = s.bucket('kept')
+    for name in 'replaced', 'renamed':
+        write(f'{d}/{name}', 'good ' + name)
+    os.mkdir(d + '/.snapshots/good')
+    sh('mv renamed elsewhere; printf later >replaced; printf new >new', cwd=d)
+    assert 'protection_notes' not in json.loads(tercet('snapshot', 'restore', '--json', d, 'good'))
+    sh('printf bad | tee replaced renamed >new', cwd=d)
+    found = {on_version(s.s3, 'GET', '/kept/' + v.key, v.id).body for v in list_versions(s.s3, 'kept') if v.kind == 'Version'}
+    assert found == {b'good replaced', b'good renamed', b'later', b'new', b'bad'}, found
+    print('ok: a rollback adds versions')
+
+
+@suite.case
+def rollback_locks(s: Site) -> None:
+    d = s.bucket('vault')
+    s.lock('vault')
+    for key in 'dir/replaced', 'held':
+        upload(s.s3, '/vault/' + key, b'backup')
+    tercet('lock', 'hold', d + '/held')
+    for name in 'ab':
+        write(f'{d}/{name}', name)
+    os.mkdir(d + '/.snapshots/good')
+    upload(s.s3, '/vault/dir/replaced', b'ransom')
+    mark_deleted(s.s3, '/vault/held')
+    sh('mv a t; mv b a; mv t b', cwd=d)
+    tercet('lock', d + '/a', d + '/b')  # They can no longer be renamed.
+    for options in ['--dry-run'], []:
+        [note] = json.loads(tercet('snapshot', 'restore', '--json', *options, d, 'good'))['protection_notes']
+        assert note['path'] == d + '/held' and 'legal hold' in note['note'], note
+    sh(f'diff -r {d}/.snapshots/good {d}')
+    for key in 'dir/replaced', 'held', 'a', 'b':
+        assert s.s3.request('GET', '/vault/' + key).expect().headers['x-amz-object-lock-mode'] == 'GOVERNANCE'
+        assert fails_with(errno.EPERM, os.open, f'{d}/{key}', os.O_WRONLY)
+    print('ok: a rollback locks what it restores')
+
+
+@suite.case
+def lost_buckets(s: Site) -> None:
+    """Only S3 can make a bucket versioned, so the commands fail until that is done."""
+    d = s.bucket('lost')
+    s.lock('lost')
+    _, copy = s.c.add('lost', '--without=versions')
+    s.c.run('lost')
+    s.c.ask('mirror', 'remove', 'lost')
+    said = tercet('clone', d, s.top + '/cloned')
+    assert 'object lock (30 days in governance mode)' in said and 'neither locked nor versioned' in said, said
+    os.mkdir(s.top + '/.snapshots/bucket')
+    s.s3.request('DELETE', '/lost').expect(204)
+    commands = ('snapshot', 'restore', s.top, 'bucket'), ('mirror', 'settings', copy + '/settings.json', d)
+    for command in commands:
+        p = s.c.tercet(*command, check=False)
+        assert p.returncode == 1 and '30 days in governance mode' in p.stdout and 'put-object-lock-configuration' in p.stdout, p
+    set_versioning(s.s3, 'lost').expect()
+    s.lock('lost')
+    for command in commands:
+        s.c.tercet(*command)
+    print('ok: a bucket that returns without versioning')
+
+
 def main() -> None:
     with MirrorCluster() as c:
         site = Site(c)
-        for step in suite.chosen(same_as_s3, stays_private, permissions, rollback, copies, mirrors):
+        for step in suite.chosen(same_as_s3, stays_private, permissions, rollback, copies, mirrors, rollback_keeps_versions, rollback_locks,
+                                 lost_buckets):
             step(site)
 
 

@@ -8,6 +8,7 @@ import contextlib
 import errno
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -17,7 +18,7 @@ import suite
 import released
 from callers import run_as, tercet
 from clocks import ServerClocks
-from cluster import Cluster, Mount, fails_with, need_fuse, need_root, program, read, wait_until, write
+from cluster import Cluster, Mount, fails_with, need_fuse, need_root, program, read, sh, wait_until, write
 from file_changes import CHANGES, THROUGH_A_DESCRIPTOR
 from keys import key_file
 
@@ -34,7 +35,12 @@ def refused(c: Cluster, words: str, *args: str) -> None:
 
 
 def is_locked(c: Cluster, path: str) -> bool:
-    return bool(json.loads(c.tercet('lock', 'show', '--json', path).stdout)['items'][0]['locked'])
+    return bool(lock_of(c, path)['locked'])
+
+
+def lock_of(c: Cluster, path: str) -> dict[str, Any]:
+    item = json.loads(c.tercet('lock', 'show', '--json', path).stdout)['items'][0]
+    return {key: value for key, value in item.items() if key != 'path'}
 
 
 def figures(c: Cluster) -> Any:
@@ -77,7 +83,10 @@ def commands_leave_it(c: Cluster, a: str) -> None:
         refused(c, 'is locked', 'snapshot', 'restore', a + '/vault', 'before', *options)
     assert os.listdir(a + '/vault') == ['sub'] and os.listdir(a + '/vault/sub') == ['backup']
     c.tercet('trash', 'empty', a)
-    c.tercet('clone', a + '/vault', a + '/copy')
+    said = c.tercet('clone', a + '/vault', a + '/copy').stdout
+    assert 'write-once (30 days in compliance mode)' in said and 'neither locked nor versioned' in said and 'quotas' in said, said
+    assert 'the source is locked' in c.tercet('clone', path, a + '/copy/file').stdout
+    assert 'lock' not in c.tercet('clone', a + '/copy/file', a + '/copy/again').stdout.replace(a, '')
     shutil.rmtree(a + '/copy')
     assert 'no longer locked' in c.tercet('lock', 'unset', a + '/vault').stdout
 
@@ -153,18 +162,81 @@ def whole_trees(c: Cluster, a: str) -> None:
 
 
 @suite.step
+def rollbacks(c: Cluster, a: str) -> None:
+    top = a + '/site'
+    for name in '/deleted', '/unset':
+        os.makedirs(top + name)
+        write(top + name + '/file', 'text')
+        c.tercet('lock', 'set', top + name, '--keep=1d', '--idle=1h')
+    setting = lock_of(c, top + '/deleted')
+    c.tercet('lock', top + '/deleted/file', '--keep=9d')
+    c.tercet('lock', 'hold', top + '/deleted/file')
+    c.tercet('snapshot', 'create', top, 'locked')
+    c.tercet('lock', 'release', '--recursive', top)
+    c.tercet('lock', 'remove', '--bypass-governance', top + '/deleted/file')
+    c.tercet('lock', 'unset', top + '/unset')
+    shutil.rmtree(top + '/deleted')
+    expected = [('/deleted', 'write-once (1 day in governance mode) again'), ('/deleted/file', 'legal hold'),
+                ('/deleted/file', 'governance retention'), ('/unset', 'keeps its present setting')]
+    for options in ['--dry-run'], []:
+        notes = json.loads(c.tercet('snapshot', 'restore', '--json', *options, top, 'locked').stdout)['protection_notes']
+        assert len(notes) == len(expected), notes
+        assert all(any(n['path'] == top + path and words in n['note'] for n in notes) for path, words in expected), notes
+    assert lock_of(c, top + '/deleted') == setting and not lock_of(c, top + '/unset')['write_once']
+
+
+@suite.step
+def mirrors(c: Cluster, a: str) -> None:
+    """One mirror predates the setting, and the other one starts below it."""
+    def add(name: str, source: str) -> str:
+        return str(c.tercet('mirror', 'add', name, source, f'{c.dir}/{name}', '--every=manual', '--without=xattrs,acls').stdout)
+
+    records, warning = a + '/office/records', 'but not the retention dates and legal holds'
+    os.makedirs(records + '/2026')
+    write(records + '/2026/ledger', 'text')
+    sh(f'chmod 604 {records}/2026/ledger && setfacl -m u:7:rw,g:8:- {records}/2026/ledger')
+    assert warning not in add('outer', a + '/office') + c.tercet('mirror', 'run', 'outer').stdout
+    c.tercet('lock', 'set', records, '--keep=60d', '--idle=1h', '--compliance')
+    c.tercet('snapshot', 'schedule', a + '/office', 'monthly=1', 'lock=1d')
+    assert warning in add('inner', records + '/2026')
+    for name, below in ('outer', '/records'), ('inner', ''):
+        restored = f'{a}/from-{name}'
+        assert warning in c.tercet('mirror', 'run', name).stdout
+        c.tercet('mirror', 'verify', name)
+        sh(f'cp -a {c.dir}/{name}/tree {restored}')
+        settings = 'mirror', 'settings', f'{c.dir}/{name}/settings.json', restored
+        c.tercet('lock', 'policy', '--max=off')
+        refused(c, 'tercet lock set --keep=60d --idle=3600s --compliance', *settings)
+        c.tercet('lock', 'policy', '--max=90d')
+        said = c.tercet(*settings).stdout
+        assert 'lack the retention dates and legal holds' in said and 'add lock=1d' in said, said
+        assert lock_of(c, restored + below) == lock_of(c, records)
+        c.tercet('mirror', 'remove', name)
+    assert os.stat(a + '/from-inner/ledger').st_mode & 0o777 == 0o600  # The ACL kept out the group and some others.
+
+
+@suite.step
 def wrong_clocks_and_a_restore(c: Cluster, clocks: ServerClocks, mounts: list[Mount]) -> None:
     paths = [mount.path for mount in mounts]
+    held, later = paths[0] + '/logs/new', paths[0] + '/logs/old/file'
+    c.tercet('lock', 'hold', held)
+    saved = {path: lock_of(c, path) for path in (held, later, paths[0] + '/logs')}
     c.tercet('meta', 'dump', c.dir + '/dump')
+    c.tercet('lock', 'hold', later)
+    c.tercet('lock', 'set', paths[0] + '/logs', '--keep=2d')
     clocks.advance(YEAR)
     clocks.confirm()
     survives(paths)
     assert figures(c)['delay_s'] > YEAR * 0.99
     for mount in mounts:
         mount.umount()
-    c.restore(c.dir + '/dump')
+    c.empty_members()
+    said = c.tercet('meta', 'load', c.dir + '/dump', '--as-dumped', timeout=120).stdout
+    assert re.search(r'reverts to its state of \d{4}-', said) and 'legal holds' in said and 'policies in S3' in said, said
+    c.accept_restore()
     for mount in mounts:
         mount.mount()
+    assert saved == {path: lock_of(c, path) for path in saved}
     clocks.confirm()
     survives(paths)
     clocks.advance(-YEAR)
@@ -203,6 +275,8 @@ def main() -> None:
         rights(c, a)
         idle_files(c, a, b)
         whole_trees(c, a)
+        rollbacks(c, a)
+        mirrors(c, a)
         wrong_clocks_and_a_restore(c, clocks, [first, second])
     print('ok')
 
