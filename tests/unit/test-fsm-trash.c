@@ -639,6 +639,31 @@ static int restore_entry(uint64_t dir, const char *name, uint64_t to)
 }
 
 /* A file records the sum of its directories' numbers, which here is its own. Following that as a parent would never end. */
+/* The `parent` of a file is the sum of its directories, so it can be the file itself, or another one that leads back to it. */
+START_TEST(a_request_that_names_a_file_as_the_directory_ends)
+{
+    uint64_t dirs[4], files[2];
+
+    begin(1, 3600);
+    raise_to(LEVEL_RETENTION);
+    for (unsigned i = 0; i < ARRAY_SIZE(dirs); i++)
+        dirs[i] = make(INO_ROOT, (char[]){(char)('a' + i), '\0'}, S_IFDIR | 0777);
+    for (unsigned i = 0; i < ARRAY_SIZE(files); i++) {
+        files[i] = make(dirs[0], i ? "g" : "f", S_IFREG | 0777);
+        ck_assert_int_eq(w_setattr(&w, (struct setattr_req){.ino = files[i], .mask = SET_MODE, .mode = 0777}), 0);
+    }
+    for (unsigned i = 0; i < ARRAY_SIZE(files); i++) {
+        const unsigned next = i ^ (unsigned)_i;
+
+        ck_assert_uint_eq(dirs[0] + dirs[2 + next], files[next]);
+        ck_assert_int_eq(w_link(&w, files[i], dirs[2 + next], "link"), 0);
+    }
+    ck_assert_int_eq(trash((struct trash_req){.op = TRASH_DROP, .uid = 11, .groups = {(uint64_t[]){21}, 1}, .dir = INO_ROOT,
+                                              .drop = {(uint64_t[]){files[0], 1}, 2}}), -TC_E_PERM);
+    world_close(&w);
+}
+END_TEST
+
 START_TEST(a_file_has_no_entries_to_restore)
 {
     uint64_t dir, file;
@@ -1328,6 +1353,7 @@ int main(void)
     tcase_add_test(tc, quotas_come_back);
     tcase_add_test(tc, a_tree_with_a_link_to_the_outside_is_not_taken);
     tcase_add_test(tc, part_of_a_whole_tree_comes_back);
+    tcase_add_loop_test(tc, a_request_that_names_a_file_as_the_directory_ends, 0, 2);
     tcase_add_test(tc, a_file_has_no_entries_to_restore);
     tcase_add_loop_test(tc, a_restored_part_has_only_its_own_links, 0, 6);
     tcase_add_loop_test(tc, a_link_that_was_deleted_earlier_comes_back_alone, 0, 4);

@@ -35,19 +35,24 @@ bool trash_permits(struct fsm *f, const struct inode *dir, const struct trash_us
     return permits;
 }
 
-/* Can the user search every directory from the root of the mount down to the place where @dir is, or was? */
+/*
+ * Can the user search every directory from the root of the mount down to the place where @dir is, or was? A request may name a file
+ * instead, whose `parent` is a sum (PROTOCOL 11.7) that can lead back to it. Brent's algorithm ends such a walk, and changes no other.
+ */
 static bool is_reachable(struct fsm *f, const struct inode *dir, const struct trash_user *u)
 {
     const struct session *s = session_find(f, u->session);
     uint64_t root = s ? s->root : INO_ROOT;
 
-    while (dir->ino != root) {
+    for (uint64_t steps = 1, mark = dir->ino; dir->ino != root; steps++) {
         /* A tree that was deleted whole below LEVEL_RETENTION has the root as its parent, wherever it was. */
         if (dir->ino == INO_ROOT || (dir->nlink && dir->trash.names && dir->parent == INO_ROOT))
             return false;
         dir = fsm_inode_get(f, dir->parent);
-        if (!dir || !trash_permits(f, dir, u, MAY_SEARCH))
+        if (!dir || dir->ino == mark || !trash_permits(f, dir, u, MAY_SEARCH))
             return false;
+        if ((steps & (steps - 1)) == 0)
+            mark = dir->ino;
     }
     return true;
 }
