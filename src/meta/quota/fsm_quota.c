@@ -432,6 +432,7 @@ static struct quota *quota_insert(struct fsm *f, uint64_t dir)
 {
     uint32_t at = LOWER_BOUND(i, f->quota->n, f->quota->list[i].dir < dir);
 
+    ASSERT(!quota_at(f, dir));
     f->quota->list = tc_realloc(f->quota->list, (f->quota->n + 1) * sizeof(*f->quota->list));
     memmove(&f->quota->list[at + 1], &f->quota->list[at], (f->quota->n - at) * sizeof(*f->quota->list));
     f->quota->n++;
@@ -479,6 +480,7 @@ void quota_drop(struct fsm *f, uint64_t dir)
     credits_close_below(f, dir);
     f->quota->moves = f->quota->moves || f->quota->credits;
     row_del(f, key_u64(TAB_QUOTA, dir));
+    ASSERT(q == quota_at(f, dir)); /* Nothing above has moved the list. */
     f->quota->n--;
     memmove(q, q + 1, (size_t)(f->quota->list + f->quota->n - q) * sizeof(*q));
     if (!f->quota->n)
@@ -511,14 +513,17 @@ int quota_load(struct fsm *f)
 
     quota_unload(f);
     for (; kv_iter_valid(it) && r == 0; kv_iter_next(it)) {
-        struct quota *q = quota_insert(f, key_get_u64(kv_iter_key(it), 1));
-        uint64_t *const words[] = LIMIT_WORDS(&q->limits);
+        struct quota_limits limits = {0};
+        uint64_t *const words[] = LIMIT_WORDS(&limits);
         struct rowget g = rowget_of(kv_iter_value(it));
 
         (void)get_u8(&g);
         for (size_t i = 0; i < ARRAY_SIZE(words); i++)
             *words[i] = get_u64(&g);
-        r = g.bad ? -TC_E_DAMAGED : 0;
+        if (g.bad || kv_iter_key(it).len != bounds.from.n)
+            r = -TC_E_DAMAGED;
+        else
+            quota_insert(f, key_get_u64(kv_iter_key(it), 1))->limits = limits;
     }
     row_iter_end(f, it);
     if (r == 0)

@@ -68,6 +68,7 @@ static void add_up(struct fsm *f, uint64_t from, uint64_t reserved, uint64_t del
 
 static void deleted_end(struct fsm *f, struct quota_charge *c)
 {
+    ASSERT(c->deleted && f->quota->n_deleted > 0);
     row_del(f, deleted_key(c->ino));
     c->deleted = false;
     f->quota->n_deleted--;
@@ -212,6 +213,7 @@ static const struct inode *trashed_from(struct fsm *f, uint64_t ino)
 
 static void deleted_begin(struct fsm *f, struct inode *in, const struct quota *q)
 {
+    ASSERT(!fsm_quota_is_deleted(f, in->ino)); /* It would be counted twice. */
     in->deleted_below = q->dir;
     inode_dirty(f, in);
     row_put(f, deleted_key(in->ino), "", 0);

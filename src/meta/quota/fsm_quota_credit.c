@@ -84,6 +84,7 @@ static struct credit *credit_add(struct fsm *f, struct credit_key key, uint64_t 
     struct credit_holder *h = holder_find(f, key.session);
     struct credit *c = tc_calloc(1, sizeof(*c));
 
+    ASSERT(!credit_find(f, key));
     if (!h) {
         h = tc_calloc(1, sizeof(*h));
         h->session = key.session;
@@ -101,6 +102,7 @@ static void credit_free(struct fsm *f, struct credit *c)
 {
     struct credit_holder *h = c->holder;
 
+    ASSERT(!c->dirs && h->rows > 0 && f->quota->n_closed >= c->closed);
     DL_DELETE(h->credits, c);
     if (--h->rows == 0) {
         HASH_DEL(f->quota->credit_holders, h); // NOLINT(clang-analyzer-unix.Malloc,clang-analyzer-core.NullDereference): uthash
@@ -124,6 +126,7 @@ static void dir_add(struct fsm *f, struct credit *c, uint64_t ino)
 
 static void dir_free(struct fsm *f, struct credit *c, struct credit_dir *d)
 {
+    ASSERT(d->credit == c && c->holder->rows > 1); /* The credit has a row too. */
     DL_DELETE(c->dirs, d);
     c->holder->rows--;
     HASH_DEL(f->quota->credit_dirs, d); // NOLINT(clang-analyzer-unix.Malloc,clang-analyzer-core.NullDereference): it does not follow uthash

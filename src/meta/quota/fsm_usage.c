@@ -147,6 +147,7 @@ static void home_leave(struct fsm *f, struct inode *in)
 {
     struct fsm_below n = what_is(in);
 
+    ASSERT(in->home);
     n = (struct fsm_below){-n.bytes, -n.files, -n.dirs};
     if (S_ISDIR(in->mode)) {
         spread_end(f);
@@ -163,6 +164,7 @@ static void home_enter(struct fsm *f, struct inode *in, uint64_t dir)
 {
     struct fsm_below n;
 
+    ASSERT(!in->home); /* An inode is counted in one directory only. */
     if (S_ISDIR(in->mode))
         spread_end(f);
     in->counted = in->size;
@@ -250,6 +252,7 @@ void usage_finish(struct fsm *f)
         credits_sum(f);
     if (n_sums(f) > USAGE_SUMS_MAX)
         sums_tell(f);
+    ASSERT(!f->quota->moves && !f->quota->credits_ended); /* The next entry relies on the sums of the quotas. */
     if (f->has_pending)
         pending_end(f);
 }
@@ -353,6 +356,7 @@ static void name_more(struct fsm *f, struct inode *in, uint64_t dir)
 {
     struct place p;
 
+    ASSERT(in->home);
     if (!f->has_pending)
         pending_begin(f); /* a row may change twice */
     if (!in->listed)
@@ -506,6 +510,7 @@ int op_usage(struct fsm *f, const struct cmd_usage *cmd)
 
 void usage_encode(const struct fsm *f, struct rowbuf *b)
 {
+    ASSERT(n_sums(f) <= USAGE_SUMS_STORED);
     for (uint32_t i = 0; i < n_sums(f); i++) {
         put_u64(b, f->sums->list[i].dir);
         put_u64(b, f->sums->list[i].n.bytes);

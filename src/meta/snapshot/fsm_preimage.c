@@ -99,6 +99,7 @@ void preimage_put(struct fsm *f, const struct key *row, uint32_t k, const struct
     struct rowbuf b = {value, value + len, false};
     struct key h = preimage_key(row, k), j = by_key(&h, k);
 
+    ASSERT(s->n <= VIEWER_DIRS);
     put_u8(&b, FORM);
     put_u8(&b, (uint8_t)((old ? KEPT_PRESENT : 0) | (s->any ? KEPT_ANY : 0)));
     put_u8(&b, s->n);
@@ -330,6 +331,7 @@ static void keep(struct fsm *f, const struct key *row, const struct viewers *s, 
 {
     struct kept_row *r = tc_malloc(sizeof(*r) + row->n), *before;
 
+    ASSERT(s->top != 0 && s->top >= s->from);
     preimage_put(f, row, s->top, s, old);
     r->k = s->top;
     r->viewers = *s;
@@ -355,6 +357,7 @@ bool preimage_save_inode(struct fsm *f, struct inode *in)
     struct kv_value old = {0};
     int r;
 
+    ASSERT(!ino_is_view(in->ino)); /* No entry changes the past. */
     if (!s->top || in->kept >= s->top)
         return s->top;
     if (!is_kept(f, &row, s->top)) {
@@ -616,6 +619,7 @@ uint32_t preimages_sweep(struct fsm *f, uint32_t k)
     struct row_bounds preimage_bounds;
     uint32_t n = 0;
 
+    ASSERT(!snapshot_live(f, k));
     for (; kv_iter_valid(it) && !f->io_error && (bounded ? work_left(&budget) : n < SNAPSHOT_SWEEP_ROWS); kv_iter_next(it), n++) {
         struct slice j = kv_iter_key(it);
         struct key kept = {.b = {TAB_KEPT}, .n = j.len - 4};

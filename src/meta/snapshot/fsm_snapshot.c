@@ -77,6 +77,7 @@ static void snapshot_add(struct past *p, const struct snapshot *s)
 {
     struct snapshot *copy = tc_malloc(sizeof(*copy));
 
+    ASSERT(s->slot > 0 && s->slot <= SNAPSHOTS_MAX && !p->slots[s->slot]);
     *copy = *s;
     p->list = tc_realloc(p->list, (p->n + 1) * sizeof(struct snapshot *));
     p->list[p->n++] = copy;
@@ -162,6 +163,7 @@ void snapshot_save(struct fsm *f, const struct snapshot *s)
     uint8_t row[4 + 4 + 8 * 8 + NAME_LEN_MAX];
     struct rowbuf b = {row, row + sizeof(row), false};
 
+    ASSERT(s->slot > 0 && s->slot <= SNAPSHOTS_MAX);
     put_u8(&b, form);
     put_u8(&b, s->state);
     put_u32(&b, s->slot);
@@ -427,6 +429,7 @@ static uint32_t slot_free(const struct past *p)
 {
     uint32_t slot = p->made % SNAPSHOTS_MAX;
 
+    ASSERT(p->n < SNAPSHOTS_MAX);
     while (p->slots[slot + 1])
         slot = (slot + 1) % SNAPSHOTS_MAX;
     return slot + 1;
@@ -450,6 +453,7 @@ int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, 
     struct snapshot s = {.k = p->made + 1, .dir = dir->ino, .made = f->clock, .scheduled = scheduled, .name_len = (uint8_t)name.n};
     uint64_t any;
 
+    ASSERT(name.n <= NAME_LEN_MAX);
     if (dir->nlink == 0 || trash_contains(f, dir))
         return -TC_E_NOENT;
     if (name.n && snapshot_find(p, dir->ino, name)) /* The snapshot of a tree clone has no name. */
@@ -476,7 +480,7 @@ int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, 
 
 void snapshot_end(struct fsm *f, struct snapshot *s)
 {
-    ASSERT(!snapshot_is_locked(f, s));
+    ASSERT(s->state == SNAPSHOT_LIVE && f->snapshots > 0 && !snapshot_is_locked(f, s));
     s->state = SNAPSHOT_ENDED;
     snapshot_save(f, s);
     view_forget(f, s->slot);
@@ -554,6 +558,7 @@ int op_snapshot_sweep(struct fsm *f, const struct cmd_snapshot_sweep *cmd)
     if (preimages_sweep(f, cmd->k) > 0)
         return 0;
     row_del(f, key_u64(TAB_SNAPSHOT, cmd->k));
+    ASSERT(p->slots[p->list[i]->slot] == p->list[i]);
     p->slots[p->list[i]->slot] = NULL;
     free(p->list[i]);
     memmove(&p->list[i], &p->list[i + 1], (p->n - i - 1) * sizeof(struct snapshot *));

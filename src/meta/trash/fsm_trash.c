@@ -88,6 +88,7 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
     uint64_t began = f->now, keep, contents = contents_end(f, in);
     bool holds = in->trash.held > 0, one_rule = fsm_level(f) >= LEVEL_RETENTION;
 
+    ASSERT(!how->tree && !how->purge && (!in->version || f->io_error)); /* A version has no name in the trash. */
     if (fsm_level(f) < LEVEL_TRASH)
         return;
     keep = MAX(trash_retention(f, S_ISDIR(in->mode) ? in : dir, NULL), how->min_keep) * NS_PER_S;
@@ -136,6 +137,7 @@ uint64_t trash_tree(struct fsm *f, struct inode *dir, struct wire_str name, stru
     struct fsm_trash t = {.dir = dir->ino, .id = ++f->trash_id, .ino = in->ino, .mode = S_IFDIR, .removed = f->now, .until = until,
                           .name = name, .session = f->res->session};
 
+    ASSERT(S_ISDIR(in->mode) && fsm_level(f) >= LEVEL_TRASH);
     if (fsm_level(f) >= LEVEL_RETENTION) {
         struct fsm_below below = usage_below(f, in->ino);
 
@@ -158,9 +160,13 @@ void trash_unlist(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
 {
     struct inode_trash *h = &dir->trash;
 
+    ASSERT(t->dir == dir->ino);
+    if (h->held == 0) {
+        io_fail(f, -TC_E_DAMAGED);
+        return;
+    }
     row_del(f, key_trash(TRASH_NAMES, t->dir, t->id));
     row_del(f, key_trash(TRASH_TIMES, t->until, t->id));
-    ASSERT(h->held > 0);
     h->held--;
     if (fsm_level(f) >= LEVEL_RETENTION || (h->first && t->id >= h->first)) {
         h->files -= MIN(h->files, t->files);
@@ -175,7 +181,10 @@ void trash_name_ends(struct fsm *f, struct inode *in)
 {
     uint64_t blocks = trash_blocks(in);
 
-    ASSERT(in->trash.names > 0 && f->trash_names > 0);
+    if (in->trash.names == 0 || f->trash_names == 0) {
+        io_fail(f, -TC_E_DAMAGED);
+        return;
+    }
     in->trash.names--;
     f->trash_names--;
     f->trash_blocks -= blocks;
@@ -267,6 +276,7 @@ bool trash_emptied(struct fsm *f, struct inode *dir, uint32_t *left)
     struct row_bounds bounds;
     struct kv_iter *it;
 
+    ASSERT(inode_is(dir, STANDING_ORPHAN));
     if (!S_ISDIR(dir->mode) || fsm_level(f) < LEVEL_TRASH)
         return true;
     parts_end(f, dir, left);
@@ -496,6 +506,7 @@ static int take_tree(struct fsm *f, struct inode *dir, uint64_t cookie, const st
                   &(struct deletion){.tree = true, .until = until, .by = DELETER_OF(req)});
     if (fsm_level(f) >= LEVEL_RETENTION)
         in->parent = dir->ino; /* like any deleted directory, so that permissions can be checked along its former path */
+    ASSERT(inode_is(in, STANDING_TRASHED_TREE));
     in->ctime = f->now;
     dir->mtime = dir->ctime = f->now;
     inode_touch(f, dir);

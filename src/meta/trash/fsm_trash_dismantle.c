@@ -48,6 +48,7 @@ void trash_mark_put(struct fsm *f, uint64_t top, const struct tree_mark *mark)
     uint8_t row[2 + 4 * 8];
     struct rowbuf b = {row, row + sizeof(row), false};
 
+    ASSERT(mark->state == TREE_ASSEMBLING || mark->state == TREE_DISMANTLING);
     if (fsm_level(f) < LEVEL_SAFEGUARDS)
         return;
     put_u8(&b, FSM_FORMAT_VERSION);
@@ -92,6 +93,7 @@ static struct inode *entry_next(struct fsm *f, const struct inode *dir, uint64_t
     struct kv_iter *it = range_from(f, &bounds, key_u64x2(TAB_DENTRY, dir->ino, *cookie));
     struct inode *in = NULL;
 
+    ASSERT(f->has_pending);
     for (; !in && kv_iter_valid(it); kv_iter_next(it)) {
         struct kv_value row = {0};
         struct wire_str name;
@@ -193,6 +195,7 @@ static bool entries_delete(struct fsm *f, struct inode *top, struct tree_mark *m
 /* The trash item of @top stays, and leads to an ordinary deleted directory from now on. */
 static void top_delete(struct fsm *f, struct inode *top)
 {
+    ASSERT(top->size == 0);
     if (top->nlink) {
         top->nlink = 0;
         trash_quota_save(f, top->ino);
@@ -226,6 +229,7 @@ int trash_dismantle(struct fsm *f, struct inode *top, uint64_t refused)
 {
     struct tree_mark mark;
 
+    ASSERT(fsm_level(f) >= LEVEL_SAFEGUARDS);
     if (trash_mark_get(f, top->ino, &mark) == TREE_AT_REST)
         mark.removed = top->ctime; /* The deletion set that time. */
     mark.stepped = f->now;

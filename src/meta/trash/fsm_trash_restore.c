@@ -239,6 +239,7 @@ static uint32_t part_fill(struct fsm *f, struct restore *r, struct inode *old, s
     void (*step)(struct kv_iter *it) = newest ? kv_iter_prev : kv_iter_next;
     uint32_t n = 0;
 
+    ASSERT(f->has_pending); /* Each entry must see the names that the earlier ones have taken. */
     for (; n < max && work_left(&r->extra) && kv_iter_valid(it) && !f->io_error; step(it), n++) {
         struct fsm_trash t = {.dir = old->ino, .id = key_get_u64(kv_iter_key(it), 10)};
 
@@ -300,6 +301,7 @@ static struct inode *tree_begin(struct fsm *f, struct fsm_trash *t, struct inode
     struct inode *root = dir_again(f, old, fsm_level(f) >= LEVEL_RETENTION ? t->dir : INO_ROOT, res);
     uint64_t be = htobe64(root->ino);
 
+    ASSERT(inode_is(old, STANDING_TRASHED) && t->ino == old->ino);
     row_del(f, key_trash(TRASH_TIMES, t->until, t->id));
     t->ino = root->ino;
     t->until = MAX(t->until, f->now + BEGUN_NS);
@@ -456,6 +458,7 @@ static int restore_step(struct fsm *f, struct restore *r)
 {
     struct trash_res *res = r->res;
 
+    ASSERT(!r->obstacle && !r->slot.found);
     if (S_ISDIR(r->in->mode) && inode_is(r->in, STANDING_TRASHED)) {
         bool holds = r->in->trash.held;
 

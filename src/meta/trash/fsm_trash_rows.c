@@ -114,6 +114,7 @@ void trash_quota_save(struct fsm *f, uint64_t dir)
     uint8_t row[1 + 4 * 8];
     struct rowbuf b = {row, row + sizeof(row), false};
 
+    ASSERT(fsm_level(f) >= LEVEL_RETENTION); /* trash_quota_get() would not find the row, so nothing would delete it. */
     if (!l)
         return;
     put_u8(&b, FSM_FORMAT_VERSION);
@@ -192,6 +193,7 @@ void trash_retention_set(struct fsm *f, uint64_t dir, uint64_t seconds)
 {
     uint64_t le = htole64(seconds);
 
+    ASSERT(fsm_level(f) >= LEVEL_TRASH);
     preimage_save_settings(f, dir);
     keep_insert(f, dir, seconds);
     row_put(f, key_trash(TRASH_KEEPS, dir, 0), &le, sizeof(le));
