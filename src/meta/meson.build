@@ -52,6 +52,7 @@ meta_fsm_sources = files(
   'fsm/placement_shares.c',
   'fsm/placement_space.c',
   'fsm/standing.c',
+  'fsm/standing_check.c',
   'keys/fsm_keys.c',
   'keys/fsm_shares.c',
   'quota/fsm_quota.c',

@@ -13,13 +13,14 @@
 #include "client/inodes/inodes.h"
 #include "common/wire/map.h"
 #include "meta/fsm/fsm.h"
+#include "meta/fsm/standing_check.h"
 #include "sim/check_fence.h"
 #include "sim/check_issued.h"
 #include "sim/check_raft.h"
 #include "sim/coverage.h"
 #include "sim/keyring.h"
 
-enum { TICK_MS = 50, HASH_EVERY = 10, FILES_MAX = 32 };
+enum { TICK_MS = 50, HASH_EVERY = 10, STANDING_EVERY = 4, FILES_MAX = 32 };
 
 struct seen_block { /* what a version of a block is */
     struct {
@@ -210,6 +211,14 @@ static void on_message(void *arg, struct sim_node *from, struct buf *head, struc
 
 /* ---- members -------------------------------------------------------------------------------------- */
 
+void check_standing(struct cluster *c, struct fsm *f)
+{
+    const struct standing_fault fault = fsm_standing_mismatch(f);
+
+    if (fault.what && fsm_store_error(f) == 0)
+        cluster_fail(c, "at index %" PRIu64 ", inode %" PRIu64 " %s", fsm_applied(f), fault.ino, fault.what);
+}
+
 static void check_state(struct checks *k, struct member *m)
 {
     struct seen_state *s;
@@ -224,6 +233,8 @@ static void check_state(struct checks *k, struct member *m)
         s = tc_calloc(1, sizeof *s);
         *s = (struct seen_state){.index = index, .hash = hash, .member = m->id};
         HASH_ADD(hh, k->states, index, sizeof s->index, s);
+        if (HASH_COUNT(k->states) % STANDING_EVERY == 0)
+            check_standing(k->c, f);
     } else if (s->hash != hash) {
         cluster_fail(k->c, "members %u and %u differ at index %" PRIu64, s->member, m->id, index);
     }

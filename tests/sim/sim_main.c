@@ -85,6 +85,8 @@ static void check_members(struct cluster *c)
             cluster_fail(c, "members %u and %u differ at index %" PRIu64, first->id, m->id, meta_server_applied(m->server));
         first = first ? first : m;
     }
+    if (first)
+        check_standing(c, meta_server_fsm(first->server));
     if (first && !fsm_counting(meta_server_fsm(first->server)) && fsm_usage_mismatch(meta_server_fsm(first->server)))
         cluster_fail(c, "what is below directory %" PRIu64 " is not what it knows", fsm_usage_mismatch(meta_server_fsm(first->server)));
 }

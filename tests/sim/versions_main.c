@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "meta/fsm/standing_check.h"
 #include "meta/quota/quota.h"
 #include "meta/versions/versions.h"
 #include "pathfs/publish.h"
@@ -62,9 +63,12 @@ int checked_apply(struct fsm *f, uint64_t index, uint64_t term, struct slice ent
 {
     const int r = real_apply(f, index, term, entry, ret);
     const char *fault = r == 0 && index > w.checked ? fsm_versions_mismatch(f) : NULL;
+    const struct standing_fault standing = r == 0 && index > w.checked ? fsm_standing_mismatch(f) : (struct standing_fault){0};
 
     if (fault && fsm_store_error(f) == 0)
         cluster_fail(w.c, "after entry %" PRIu64 ", %s", index, fault);
+    if (standing.what && fsm_store_error(f) == 0)
+        cluster_fail(w.c, "after entry %" PRIu64 ", inode %" PRIu64 " %s", index, standing.ino, standing.what);
     w.checked = MAX(w.checked, index);
     return r;
 }

@@ -2,11 +2,14 @@
 #include "unit/fsm-world.h"
 
 #include <check.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "meta/fsm/standing_check.h"
 
 #define START UINT64_C(1700000000000000000)
 
@@ -44,10 +47,19 @@ static void close_kv(struct world *w)
     w->kv = NULL;
 }
 
+void world_check_standing(struct world *w)
+{
+    const struct standing_fault fault = fsm_standing_mismatch(w->f);
+
+    ck_assert_msg(!fault.what, "at index %" PRIu64 ", inode %" PRIu64 " %s", w->index, fault.ino, fault.what);
+}
+
 void world_close(struct world *w)
 {
     char path[300];
 
+    if (w->f && fsm_store_error(w->f) == 0)
+        world_check_standing(w);
     close_kv(w);
     snprintf(path, sizeof(path), "%s/kv", w->dir);
     ck_assert_int_eq(w->rocks ? kv_destroy_rocks(path) : kv_destroy_mem(vfs_posix(), path), 0);

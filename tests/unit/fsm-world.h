@@ -27,6 +27,8 @@ struct world {
 };
 
 void world_open(struct world *w, bool rocks);
+/* Asserts that every inode has a holder or is queued as an orphan. world_close() does that too. */
+void world_check_standing(struct world *w);
 void world_close(struct world *w);  /* removes its files */
 void world_reopen(struct world *w); /* as after a crash behind a flush */
 /* Encode and apply; the status. */

@@ -680,6 +680,8 @@ START_TEST(test_sums)
             world_reopen(&w);
         if (i == 600)
             raise_to(LEVEL_NOW);
+        if (i % 10 == 0)
+            world_check_standing(&w);
         cmd.names = 1 + roll(4);
         if (i > 600 && roll(10) == 0)
             ck_assert_int_eq(world_apply(&w, CMD_USAGE, &cmd_usage_schema, &cmd), 0);

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "common/wire/retention.h"
+#include "meta/fsm/standing_check.h"
 #include "meta/versions/versions.h"
 #include "unit/lies.h"
 #include "unit/meta-world.h"
@@ -552,6 +553,7 @@ START_TEST(liar)
         ck_assert_uint_eq(fsm_state_hash(meta_server_fsm(members[i].server)), fsm_state_hash(state()));
     }
     ck_assert_pstr_eq(fsm_versions_mismatch(state()), NULL);
+    ck_assert_pstr_eq(fsm_standing_mismatch(state()).what, NULL);
     ck_assert_msg(done[MSG_MAKE] && done[MSG_VERSIONING] && done[MSG_TRASH] && done[MSG_COMMIT], "too little was done to show anything");
     teardown();
 }

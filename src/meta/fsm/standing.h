@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Answers the two questions that the trash, snapshots, versions, clones, quotas and locks have in common (PROTOCOL 10): what keeps an inode
- * in existence, and which directories are above it.
+ * Answers the two questions that the trash, snapshots, versions, clones, quotas and locks have in common (PROTOCOL 10.18): what keeps an
+ * inode in existence, and which directories are above it.
  *
  *   linked ──last name deleted──┬──► trashed ──────────expired───────────┐
  *      │                        ├──► version ──discarded──► (trashed) ───┼──► orphan ──► reaped

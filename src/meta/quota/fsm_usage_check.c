@@ -102,9 +102,11 @@ uint64_t fsm_usage_mismatch(struct fsm *f)
     }
     wrong = tally_names(f, &all, false);
     HASH_ITER (hh, all, t, tmp) {
-        struct fsm_below n = {0};
+        struct fsm_below n;
 
-        if (!wrong && (fsm_below(f, t->ino, &n) < 0 || memcmp(&n, &t->n, sizeof(n)) != 0 || !skips_correctly(f, t->ino)))
+        inode_cache_trim(f);
+        n = usage_below(f, t->ino); /* This includes a tree that has expired, and that is still to be reaped. */
+        if (!wrong && (!fsm_is_dir(f, t->ino) || memcmp(&n, &t->n, sizeof(n)) != 0 || !skips_correctly(f, t->ino)))
             wrong = t->ino;
         HASH_DEL(all, t); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
         free(t);

@@ -18,6 +18,7 @@
  */
 #include "meta/class/class.h"
 #include "meta/fsm/standing.h"
+#include "meta/snapshot/preimage_inode.h"
 #include "meta/snapshot/snapshot_int.h"
 
 #define FORM 1
@@ -131,6 +132,15 @@ bool preimage_decode(struct slice value, struct viewers *ret_viewers, bool *ret_
         ret_viewers->dirs[i] = get_u64(&g);
     *ret_old = slice_of(g.p, (size_t)(g.end - g.p));
     return !g.bad;
+}
+
+bool preimage_inode_decode(struct slice value, uint64_t ino, struct inode *out)
+{
+    struct viewers viewers;
+    struct slice old;
+    bool present;
+
+    return preimage_decode(value, &viewers, &present, &old) && present && inode_decode(old, ino, out);
 }
 
 /* ---- which snapshots see an inode ---- */
