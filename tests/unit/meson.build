@@ -220,6 +220,11 @@ test('test-fsm-snapshots',
     include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
 
+test('test-fsm-released',
+  executable('test-fsm-released', 'test-fsm-released.c', 'fsm-workload.c', link_with: [fsm_world_lib, wire_gen_lib],
+    include_directories: tests_inc, dependencies: [check_dep, meta_fsm_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
+
 test('test-fsm-random',
   executable('test-fsm-random', 'test-fsm-random.c', link_with: [fsm_world_lib, wire_gen_lib],
     include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),
