@@ -9,6 +9,7 @@
 #include "client/clock.h"
 #include "common/wire/clock.h"
 #include "gateway/archive/archive.h"
+#include "gateway/http/arrival.h"
 #include "gateway/http/http.h"
 #include "sim/check_client.h"
 
@@ -276,6 +277,15 @@ void exchange_log_target(struct exchange *x TC_UNUSED, const struct path *p TC_U
 }
 
 void exchange_discard_up_to(struct exchange *x TC_UNUSED, uint64_t bytes TC_UNUSED)
+{
+}
+
+/* A simulated client has no socket in which its body could collect. */
+void exchange_watch_body(struct exchange *x TC_UNUSED, void (*fn)(void *arg) TC_UNUSED, void *arg TC_UNUSED)
+{
+}
+
+void exchange_unwatch_body(struct exchange *x TC_UNUSED)
 {
 }
 

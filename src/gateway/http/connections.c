@@ -13,7 +13,8 @@
 #include "common/env/os_env.h"
 
 #define GRACE_NS NS_PER_S /* a client that has just connected, or has just been answered, is probably about to send a request */
-#define HANGUPS_MAX 64    /* in one turn of the loop; the rest follow in the next */
+#define EVENTS_MAX 64     /* in one turn of the loop; the rest follow in the next */
+#define WINDOW_SPARE (128 << 10) /* The receive window closes when less than a segment fits, which can be 64 KiB. */
 #define SPARE_MIN 32u
 #define SPARE_SHARE 8 /* One spare connection is added for so many of the limit. */
 
@@ -36,6 +37,9 @@ struct connection {
     uint64_t since;  /* the last change of the state, of `held` or of `waited` */
     uint64_t waited; /* for the client before `since`, in which time it has transferred `moved` bytes */
     size_t moved;
+    void (*arrived)(void *arg); /* NULL: it is not in connections.arrivals */
+    void *arrived_arg;
+    int awaited; /* the unread bytes for which `arrived` waits */
 };
 
 /* ---- the limit ---- */
@@ -237,8 +241,8 @@ void connections_after_reading(struct connections *all)
 static void on_hangups(void *arg, short revents TC_UNUSED)
 {
     struct connections *all = arg;
-    struct epoll_event events[HANGUPS_MAX];
-    int n = epoll_wait(all->hangups, events, HANGUPS_MAX, 0);
+    struct epoll_event events[EVENTS_MAX];
+    int n = epoll_wait(all->hangups, events, EVENTS_MAX, 0);
 
     for (int i = 0; i < n; i++) {
         struct connection *c = events[i].data.ptr;
@@ -248,6 +252,53 @@ static void on_hangups(void *arg, short revents TC_UNUSED)
     connections_after_reading(all);
 }
 
+/* ---- data that waits in the kernel ---- */
+
+/* Linux also enlarges the receive buffer so that it can hold this much, and does not shrink it again. */
+static int set_low_water(const struct connection *c, int bytes)
+{
+    return setsockopt(c->fd, SOL_SOCKET, SO_RCVLOWAT, &bytes, sizeof bytes);
+}
+
+void connection_watch(struct connections *all, struct connection *c, int bytes, void (*fn)(void *arg), void *arg)
+{
+    connection_unwatch(all, c);
+    c->arrived = fn;
+    c->arrived_arg = arg;
+    c->awaited = bytes;
+    if (set_low_water(c, bytes + WINDOW_SPARE) < 0 || set_low_water(c, bytes) < 0 ||
+        epoll_ctl(all->arrivals, EPOLL_CTL_ADD, c->fd, &(struct epoll_event){.events = EPOLLIN | EPOLLRDHUP | EPOLLET, .data.ptr = c}) < 0)
+        connection_unwatch(all, c);
+}
+
+void connection_unwatch(struct connections *all, struct connection *c)
+{
+    if (!c->arrived)
+        return;
+    c->arrived = NULL;
+    (void)epoll_ctl(all->arrivals, EPOLL_CTL_DEL, c->fd, NULL);
+    (void)set_low_water(c, 1);
+}
+
+static void on_arrivals(void *arg, short revents TC_UNUSED)
+{
+    struct connections *all = arg;
+    struct epoll_event events[EVENTS_MAX];
+    int n = epoll_wait(all->arrivals, events, EVENTS_MAX, 0);
+
+    for (int i = 0; i < n; i++) {
+        struct connection *c = events[i].data.ptr;
+        void (*arrived)(void *arg) = c->arrived;
+        int unread;
+
+        /* A socket also counts as readable while its window is small or the kernel is short of memory. */
+        if (!arrived || (events[i].events == EPOLLIN && ioctl(c->fd, FIONREAD, &unread) == 0 && unread < c->awaited))
+            continue;
+        connection_unwatch(all, c);
+        arrived(c->arrived_arg);
+    }
+}
+
 /* ---- lifetime ---- */
 
 int connections_init(struct connections *all, struct env *env, unsigned max)
@@ -255,7 +306,15 @@ int connections_init(struct connections *all, struct env *env, unsigned max)
     *all = (struct connections){.env = env, .timer.fn = on_timer, .load.max = max, .hangups = epoll_create1(EPOLL_CLOEXEC)};
     if (all->hangups < 0)
         return tc_error_from_errno(errno);
+    all->arrivals = epoll_create1(EPOLL_CLOEXEC);
+    if (all->arrivals < 0) {
+        int r = tc_error_from_errno(errno);
+
+        close(all->hangups);
+        return r;
+    }
     os_env_add_fd(env, all->hangups, POLLIN, on_hangups, all);
+    os_env_add_fd(env, all->arrivals, POLLIN, on_arrivals, all);
     return 0;
 }
 
@@ -264,6 +323,8 @@ void connections_fini(struct connections *all)
     env_timer_cancel(all->env, &all->timer);
     os_env_remove_fd(all->env, all->hangups);
     close(all->hangups);
+    os_env_remove_fd(all->env, all->arrivals);
+    close(all->arrivals);
 }
 
 struct connection *connection_opened(struct connections *all, int fd)
@@ -280,6 +341,7 @@ struct connection *connection_opened(struct connections *all, int fd)
 void connection_closed(struct connections *all, struct connection *c)
 {
     (void)epoll_ctl(all->hangups, EPOLL_CTL_DEL, c->fd, NULL);
+    connection_unwatch(all, c);
     forget_ended(all, c);
     leave_state(all, c);
     free(c);

@@ -24,6 +24,7 @@ struct connections {
     struct connection *idle;  /* those without an admitted request, the oldest first */
     struct connection *busy;  /* the others */
     int hangups;              /* an epoll set that reports, once, each connection whose stream has ended */
+    int arrivals;             /* an epoll set of the connections for which connection_watch() waits */
     struct connection *ended; /* those whose stream has ended, until the library has read all of their data */
 };
 
@@ -54,5 +55,11 @@ void connection_end(struct connections *all, struct connection *c);
 void connection_set_held(struct connections *all, struct connection *c, bool held);
 /* The client has sent or accepted @bytes of a body. */
 void connection_moved(struct connections *all, struct connection *c, size_t bytes);
+/*
+ * Calls @fn once, in a later step, when the kernel holds @bytes of unread data or has seen the end of the stream. The library must not
+ * read from the connection before that, or before connection_unwatch(). If the kernel refuses, @fn is never called.
+ */
+void connection_watch(struct connections *all, struct connection *c, int bytes, void (*fn)(void *arg), void *arg);
+void connection_unwatch(struct connections *all, struct connection *c);
 /* Returns whether the client had stalled. */
 bool connection_abort_if_stalled(struct connections *all, struct connection *c);

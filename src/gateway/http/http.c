@@ -20,6 +20,7 @@
 #include "common/base/log.h"
 #include "common/env/os_env.h"
 #include "gateway/http/access_log.h"
+#include "gateway/http/arrival.h"
 #include "gateway/http/conditions.h"
 #include "gateway/http/connections.h"
 #include "gateway/http/tls.h"
@@ -78,6 +79,8 @@ struct exchange {
     bool held, wants_body, queued, http_1_0;
     bool unframed; /* the end of the body cannot be found */
     uint64_t swallowed, swallow_max;
+    void (*arrived)(void *arg); /* not NULL: the body is being watched (arrival.h) */
+    void *arrived_arg;
     struct MHD_Response *response;
     unsigned status;
     json_t *about;
@@ -199,6 +202,7 @@ void exchange_go_on(struct exchange *x)
     if (!x->held)
         return;
     x->held = false;
+    connection_unwatch(&x->http->connections, connection_of(x->connection));
     connection_set_held(&x->http->connections, connection_of(x->connection), false);
     MHD_resume_connection(x->connection);
     env_defer(x->http->env, &x->http->run);
@@ -224,6 +228,47 @@ void exchange_own(struct exchange *x, const struct exchange_ops *ops, void *op)
 {
     x->ops = ops;
     x->op = op;
+}
+
+/* ---- watching the body ---- */
+
+static void on_arrived(void *arg)
+{
+    struct exchange *x = arg;
+    void (*arrived)(void *arg) = x->arrived;
+
+    connection_moved(&x->http->connections, connection_of(x->connection), ARRIVAL_MAX); /* An earlier stall no longer counts. */
+    x->arrived = NULL;
+    arrived(x->arrived_arg);
+}
+
+/* The library reveals how much it has @buffered only by offering it. The connection is then held, and the rest collects in the kernel. */
+static void check_arrival(struct exchange *x, size_t buffered)
+{
+    uint64_t length = strtoull(exchange_header(x, "Content-Length"), NULL, 10), here = x->access.received + buffered;
+
+    ASSERT(length <= ARRIVAL_MAX);
+    if (here >= length)
+        on_arrived(x);
+    else if (buffered > 0)
+        connection_watch(&x->http->connections, connection_of(x->connection), (int)(length - here), on_arrived, x);
+}
+
+void exchange_watch_body(struct exchange *x, void (*fn)(void *arg), void *arg)
+{
+    if (!x->connection)
+        return;
+    x->arrived = fn;
+    x->arrived_arg = arg;
+    exchange_take_body(x);
+    check_arrival(x, 0);
+}
+
+void exchange_unwatch_body(struct exchange *x)
+{
+    if (x->arrived && x->connection)
+        connection_unwatch(&x->http->connections, connection_of(x->connection));
+    x->arrived = NULL;
 }
 
 /* ---- the request ---- */
@@ -636,6 +681,8 @@ static enum MHD_Result take(struct exchange *x, const char *data, size_t *size)
     *size = x->response ? 0 : *size - n; /* The library would offer the rest again only after more data has arrived. */
     if (*size > 0)
         hold(x);
+    if (x->arrived)
+        check_arrival(x, *size);
     return MHD_YES;
 }
 
@@ -713,6 +760,7 @@ static void on_completed(void *cls TC_UNUSED, struct MHD_Connection *connection,
         http_count(&x->http->counts, x->req.method, x->status, env_now(x->http->env) - x->began);
     count_activity(x, true);
     log_request(x);
+    exchange_unwatch_body(x);
     x->connection = NULL;
     if (x->ops)
         x->ops->over(x->op);

@@ -4,19 +4,26 @@
 
 #include <utlist.h>
 
+#include "gateway/http/arrival.h"
 #include "gateway/upload/upload.h"
 
 #define REQUEST_BYTES (UINT64_C(192) << 10) /* the buffers of a connection and its TLS session, the fiber's stack, and the open file */
-#define SMALL_MAX (UINT64_C(128) << 10)
+#define SMALL_MAX ((uint64_t)ARRIVAL_MAX)
 #define SMALL_SHARE 4                       /* Small bodies get a quarter of the budget. */
+#define ARRIVED_SHARE 4                     /* A quarter of that is only for bodies that have arrived. */
 #define WAIT_NS (30 * NS_PER_S)             /* half of the time after which common clients and proxies give up */
+#define PROMPT_NS (2 * NS_PER_S)            /* Thousands of slower bodies may be complete at the same moment. */
 #define STALL_CHECK_NS NS_PER_S
+
+/* A queue is sorted by this, and then by time. Large bodies are not watched, and all count as PROMPT. */
+enum pace { PROMPT, ARRIVED_LATE, ARRIVING };
 
 struct admission_ticket {
     struct admission_ticket *prev, *next;
     struct admission_lane *lane;
     struct request *rq;
-    uint64_t bytes;
+    uint64_t bytes, began;
+    enum pace pace;
 };
 
 void admission_init(struct admission *a, uint64_t budget)
@@ -53,6 +60,26 @@ static void abort_stalled(const struct admission_lane *lane)
     }
 }
 
+static bool fits(const struct admission_ticket *t)
+{
+    const struct admission_lane *lane = t->lane;
+
+    return lane->used == 0 || lane->used + t->bytes <= lane->budget - (t->pace == ARRIVING ? lane->budget / ARRIVED_SHARE : 0);
+}
+
+static void on_arrived(void *arg)
+{
+    struct admission_ticket *t = arg, *behind;
+    struct admission_lane *lane = t->lane;
+
+    t->pace = env_now(t->rq->f->env) - t->began <= PROMPT_NS ? PROMPT : ARRIVED_LATE;
+    DL_DELETE(lane->waiting, t);
+    for (behind = lane->waiting; behind && behind->pace <= t->pace;)
+        behind = behind->next;
+    DL_PREPEND_ELEM(lane->waiting, behind, t);
+    wake_first(lane);
+}
+
 static int await_turn(const struct admission_ticket *t)
 {
     const struct admission_lane *lane = t->lane;
@@ -62,7 +89,7 @@ static int await_turn(const struct admission_ticket *t)
     while (!t->rq->abandoned) {
         bool first = lane->waiting == t;
 
-        if (first && lane->used + t->bytes <= lane->budget)
+        if (first && fits(t))
             return 0;
         if (env_now(f->env) >= deadline)
             return -TC_E_BUSY;
@@ -86,11 +113,15 @@ int admission_enter(struct request *rq, uint64_t buffer_max)
     if (length == 0)
         return 0;
     t = fiber_alloc(rq->f, sizeof *t, NULL);
-    *t = (struct admission_ticket){.lane = lane, .rq = rq, .bytes = REQUEST_BYTES + MIN(length, buffer_max)};
+    *t = (struct admission_ticket){.lane = lane, .rq = rq, .bytes = REQUEST_BYTES + MIN(length, buffer_max),
+                                   .began = env_now(rq->f->env), .pace = length <= SMALL_MAX ? ARRIVING : PROMPT};
     ASSERT(t->bytes <= lane->budget);
     DL_APPEND(lane->waiting, t);
     a->n_waiting++;
+    if (t->pace == ARRIVING && (lane->waiting != t || !fits(t)))
+        exchange_watch_body(rq->x, on_arrived, t);
     r = await_turn(t);
+    exchange_unwatch_body(rq->x);
     a->n_waiting--;
     ASSERT(lane->waiting && (lane->waiting != t || t->next || t->prev == t));
     DL_DELETE(lane->waiting, t);

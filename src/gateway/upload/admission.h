@@ -5,6 +5,9 @@
  * An upload that does not fit waits in order of arrival, before it has a file or buffers, and TCP holds its sender back. It gets 503 if it
  * waits for too long. Small bodies have their own share and queue, so they never wait for large ones. While any upload waits, admitted ones
  * whose clients have stalled (http/connections.h) are aborted.
+ *
+ * Slow senders cannot delay a prompt small upload. The body of a small upload that waits collects in its socket (http/arrival.h). Once it
+ * is complete, the upload overtakes those that are still arriving, and may use a part of the share that they never get.
  */
 #pragma once
 

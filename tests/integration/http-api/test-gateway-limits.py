@@ -211,6 +211,41 @@ def upload_budget(c, key):
     assert g.stop() == 0
 
 
+@suite.case
+def slow_small_uploads(c, key):
+    """Prompt uploads overtake slow ones, of which this gateway admits 21, and a slow one does so too once its body is complete."""
+    g, ports = start(c, key, kind=SkippingGateway)
+    size = 100 << 10
+
+    def waiting():
+        return int(re.search(r'^tercet_gateway_uploads_waiting (\d+)$', g.request('GET', '/metrics')[2].decode(), re.M).group(1))
+
+    def queued():
+        """Each admitted upload that is aborted as stalled makes room for one that waits."""
+        return waiting() + sum(port.metric('_stalled_total') for port in ports)
+
+    slow = [ports[i % 2].start('PUT', 'slow%d' % i, 'Content-Length: %d\r\n' % size) for i in range(200)]
+    for i, s in enumerate(slow):
+        s.sendall(bytes((0, 1, size - 1)[i % 3]))
+    wait_until('slow uploads wait', lambda: queued() >= len(slow) - 21)
+    for port in ports:
+        for data in b'x', os.urandom(128 << 10):
+            for expect in '', 'Expect: 100-continue\r\n':
+                with port.start('PUT', 'prompt', 'Content-Length: %d\r\n%s' % (len(data), expect)) as s:
+                    assert not expect or s.recv(100).startswith(b'HTTP/1.1 100')
+                    s.sendall(data)
+                    assert s.recv(100).startswith(b'HTTP/1.1 20')
+                assert ports[1].client.get('/bucket/prompt') == data
+    assert queued() >= len(slow) - 21
+    for s in slow[-6:]:
+        s.close()
+    for i in range(len(slow) - 12, len(slow) - 6):
+        slow[i].sendall(bytes((size, size - 1, 1)[i % 3]))
+        assert slow[i].recv(100).startswith(b'HTTP/1.1 20') and ports[1].client.get('/bucket/slow%d' % i) == bytes(size)
+    assert waiting() > 0
+    assert g.stop() == 0
+
+
 def main():
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
@@ -221,7 +256,7 @@ def main():
         client.put('/bucket/large', bytes(SIZE))
         client.put('/bucket/small', b'content')
         for case in suite.chosen(many_downloads, full_ports, health_path, few_descriptors, stalled_clients, paused_downloads,
-                                 upload_budget):
+                                 upload_budget, slow_small_uploads):
             print(case.__name__, flush=True)
             case(c, key)
 
