@@ -153,6 +153,7 @@ gateway_lib = static_library('tc_gateway', web_files, files(
   's3/versions/versioning.c',
   'upload/admission.c',
   'upload/form_post.c',
+  'upload/reservation.c',
   'upload/tus.c',
   'upload/tus_serve.c',
   'upload/upload.c',

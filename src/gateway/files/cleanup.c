@@ -10,6 +10,7 @@
 
 #include "client/clock.h"
 #include "common/base/log.h"
+#include "gateway/upload/reservation.h"
 #include "pathfs/publish.h"
 #include "pathfs/remove.h"
 #include "pathfs/resolve.h"
@@ -54,7 +55,7 @@ static int sweep_uploads(struct fiber *f, void *arg TC_UNUSED)
             (void)pathfs_unlink(f, (struct pathfs_name){.dir = dir.ino, .name = e->name}, false, (struct pathfs_user){0});
         }
     }
-    return 0;
+    return reservation_sweep(f);
 }
 
 void cleanup_uploads(struct files *files)

@@ -14,6 +14,8 @@
  * A writer holds a lock, which ends with its session. A writer that has not noticed that yet cannot save anything any more, because its
  * successor has written the state under the next number and deleted the previous attribute. A client that reconnects takes the upload from
  * its own old connection: at once on the same gateway, and otherwise when that has received nothing for IDLE_NS. What has arrived is kept.
+ *
+ * The data between two saves is reserved under the quotas of the destination (reservation.h) before it is read.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -22,6 +24,7 @@
 #include <utlist.h>
 
 #include "gateway/gateway.h"
+#include "gateway/upload/reservation.h"
 #include "gateway/upload/tus.h"
 #include "gateway/upload/upload.h"
 
@@ -49,6 +52,7 @@ struct tus {
     uint64_t turn;
     struct path path;
     struct pathfs_temp *temp;
+    uint64_t reserved; /* the offset up to which this request has made sure of the reservation */
 };
 
 static void tus_fini(struct fiber *f TC_UNUSED, void *arg)
@@ -203,6 +207,46 @@ static void interrupt(struct tus *t, const char *why)
     request_abandon(t->rq);
 }
 
+/* ---- quotas ---- */
+
+static int reserve(const struct tus *t, uint64_t number, uint64_t bytes)
+{
+    struct fiber *f = t->rq->f;
+    size_t mark = fiber_mark(f);
+    struct reservation res = {.dir = PATHFS_TEMP_DIR, .id = t->id, .holder = t->info_ino};
+    struct pathfs_path p = {0};
+    int r = files_resolve(t->rq, &t->path, 0, &p);
+
+    if (r == 0 && S_ISREG(p.node.mode) && !p.node.version)
+        res.replaced = p.node;
+    if (p.depth > 0 && !failure_is_temporary(r)) { /* Any other obstacle is reported when the upload is published. */
+        res.target = fiber_own(f, tc_asprintf("%" PRIx64 "%s", p.dirs[0].ino, (char *)fiber_own(f, path_text(&t->path))));
+        r = -TC_E_CHANGED;
+        for (unsigned depth = p.depth; r == -TC_E_CHANGED && depth > 0; depth--) {
+            res.parent = p.dirs[depth - 1].ino;
+            r = reservation_add(f, &res, number, bytes);
+        }
+    }
+    fiber_release(f, mark);
+    return r;
+}
+
+/* Reserves the piece that contains the byte at @offset. */
+static int reserve_at(struct tus *t, uint64_t offset)
+{
+    uint64_t start = offset - offset % SAVE_EACH;
+
+    if (offset < t->reserved || offset == t->state.length)
+        return 0;
+    t->reserved = MIN(start + SAVE_EACH, t->state.length);
+    return reserve(t, start / SAVE_EACH, t->reserved - start);
+}
+
+static void release_reservations(const struct tus *t)
+{
+    reservation_release(t->rq->f, reservation_find(t->rq->f, PATHFS_TEMP_DIR, t->id, t->info_ino));
+}
+
 /* ---- the data ---- */
 
 static int check_target(void *arg, const struct node *target, struct expected *ret_expect)
@@ -232,9 +276,13 @@ static int publish(struct tus *t)
     const char *text = fiber_own(f, tus_metadata_get(t->state.metadata, "mtime"));
     uint64_t mtime;
     struct pathfs_publication p = {.check = check_target, .arg = t, .mtime = text && seconds_parse(text, &mtime) ? &mtime : NULL};
+    int r;
 
     exchange_log_target(t->rq->x, &t->path);
-    return upload_publish(t->rq, t->temp, &t->path, type, &p);
+    r = upload_publish(t->rq, t->temp, &t->path, type, &p);
+    if (r == 0)
+        release_reservations(t);
+    return r;
 }
 
 static int save(struct tus *t, struct pathfs_writer *w)
@@ -251,13 +299,18 @@ static int save(struct tus *t, struct pathfs_writer *w)
 /* Writes the body until it ends or breaks off. Only a failure of the filesystem is an error. */
 static int receive(struct tus *t, struct pathfs_writer *w)
 {
+    uint64_t length = upload_length(t->rq->x), end = length ? t->state.offset + length : UINT64_MAX;
     int r = 0;
 
-    while (r == 0 && !is_unheard(t)) {
+    while (r == 0 && !is_unheard(t) && exchange_has_body(t->rq->x)) {
         uint64_t size = pathfs_writer_end(w), until_save = SAVE_EACH - size % SAVE_EACH;
         const char *data;
-        ssize_t n = request_read(t->rq, (size_t)until_save, env_now(t->rq->files->fs.env) + IDLE_NS, &data);
+        ssize_t n;
 
+        r = size == end ? 0 : reserve_at(t, size);
+        if (r < 0)
+            break;
+        n = request_read(t->rq, (size_t)until_save, env_now(t->rq->files->fs.env) + IDLE_NS, &data);
         if (n == -TC_E_TIMEDOUT)
             interrupt(t, "the upload timed out because no data arrived");
         else if (n > 0 && (uint64_t)n > t->state.length - size)
@@ -317,8 +370,10 @@ static void unlink_unless_announced(struct fiber *f TC_UNUSED, void *arg)
 {
     const struct tus *t = arg;
 
-    if (exchange_status(t->rq->x) != 201)
-        (void)unlink_file(t, t->info_name);
+    if (exchange_status(t->rq->x) == 201)
+        return;
+    release_reservations(t);
+    (void)unlink_file(t, t->info_name);
 }
 
 static int create(struct tus *t)
@@ -341,6 +396,8 @@ static int create(struct tus *t)
     t->info_ino = info.ino;
     fiber_defer(rq->f, unlink_unless_announced, t);
     r = write_state(t, 0, 0);
+    if (r == 0 && t->state.length > 0 && !exchange_has_body(rq->x)) /* It counts as a file even without data. */
+        r = reserve(t, 0, 0);
     return r < 0 ? r : transfer(t, true);
 }
 
@@ -372,6 +429,7 @@ static int append(struct tus *t)
 
 static int terminate(const struct tus *t)
 {
+    const struct reservation_list *reserved = reservation_find(t->rq->f, PATHFS_TEMP_DIR, t->id, t->info_ino);
     int r = unlink_file(t, t->info_name);
 
     if (r < 0)
@@ -379,6 +437,7 @@ static int terminate(const struct tus *t)
     r = unlink_file(t, t->id);
     if (r < 0 && r != -TC_E_NOENT)
         return r;
+    reservation_release(t->rq->f, reserved);
     exchange_empty(t->rq->x, 204);
     return 0;
 }

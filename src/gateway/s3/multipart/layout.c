@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <utlist.h>
 
-#include "gateway/s3/body.h"
 #include "gateway/s3/multipart/upload.h"
 
 #define LAYOUTS_MAX 1024
@@ -17,7 +16,6 @@ struct s3_layout {
     struct env *env;
     char id[S3_UPLOAD_ID_SIZE];
     uint64_t part_size; /* 0: not known yet */
-    uint64_t bytes;     /* of the parts in the slots that are taken */
     bool closed;
     unsigned writers;
     uint8_t taken[S3_PARTS_MAX / 8 + 1];
@@ -41,7 +39,6 @@ static void grant(struct s3_layout *l, struct s3_slot *slot)
     if (l && !l->closed && slot->len <= l->part_size && !(l->taken[slot->number / 8] & bit)) {
         l->taken[slot->number / 8] |= bit;
         l->writers++;
-        l->bytes += slot->len;
         slot->layout = l;
         slot->off = (slot->number - 1) * l->part_size;
     }
@@ -94,15 +91,8 @@ void s3_slot_release(struct s3_slot *slot, bool unused)
     if (!l)
         return;
     l->writers--;
-    if (unused) {
-        l->bytes -= slot->len;
+    if (unused)
         l->taken[slot->number / 8] &= (uint8_t) ~(1u << slot->number % 8);
-    }
-}
-
-uint64_t s3_slot_upload_size(const struct s3_slot *slot)
-{
-    return slot->layout ? slot->layout->bytes : slot->len == S3_LENGTH_UNKNOWN ? 0 : slot->len;
 }
 
 bool s3_layout_close(struct s3 *s3, const char *id)

@@ -33,8 +33,6 @@ void s3_layout_new(struct s3 *s3, const char *id);
 void s3_slot_request(struct s3 *s3, const char *id, struct s3_slot *slot);
 /* The request has stopped writing. With @unused, the region is known not to be part of the upload, and a retry may take it. */
 void s3_slot_release(struct s3_slot *slot, bool unused);
-/* A lower bound for the size of all parts of the upload, including that of the ready @slot. */
-uint64_t s3_slot_upload_size(const struct s3_slot *slot);
 /* Grants no more slots. Returns true if this process knows that the data file will never be written again. */
 bool s3_layout_close(struct s3 *s3, const char *id);
 /* The upload has been completed or aborted. */

@@ -4,7 +4,7 @@
  * part's region ("slot") of the upload's data file if layout.h grants one, and otherwise to a temporary file. In both cases the temporary
  * file gets the part's metadata ("record") once the data is durable, and is then renamed into the upload's directory (upload.h).
  *
- *   upload ──► source of a copy ──► temporary file ──► slot in the data file? ──► data, durable ──► record ──► rename
+ *   upload ──► source of a copy ──► slot in the data file? ──► quota ──► temporary file ──► data, durable ──► record ──► rename
  */
 #include "gateway/s3/body.h"
 #include "gateway/s3/multipart/layout.h"
@@ -48,9 +48,14 @@ static int write_part(struct part *p)
     struct s3_fields *record = &p->object->record;
     char name[S3_PART_NAME_SIZE];
     struct pathfs_temp *temp;
+    struct node file;
     int status = pathfs_temp_create(f, p->slot.len == S3_LENGTH_UNKNOWN ? 0 : p->slot.len, &temp);
 
     status = status ? status : write_data(p, temp);
+    if (status == 0 && p->slot.len == S3_LENGTH_UNKNOWN) {
+        status = pathfs_getattr(f, temp->ino, &file);
+        status = status ? status : s3_upload_reserve(p->r, &p->upload, p->slot.number, file.size);
+    }
     if (status != 0)
         return status;
     s3_fields_set_number(record, "part", p->slot.number);
@@ -77,28 +82,6 @@ static void on_slot(struct s3_slot *slot)
     fiber_wake(p->r->f);
 }
 
-static void on_statfs(void *f, int status, const struct statfs_res *res)
-{
-    fiber_complete(f, status, (struct fiber_reply){.data = res});
-}
-
-/*
- * Parts lie outside the bucket, so its quota applies only at the completion. This ends an upload that could not fit even then. It compares
- * with the total, because the earlier parts have already reduced the cluster's free space, and the object may replace another.
- */
-static int check_quota(const struct part *p)
-{
-    const struct s3_resolved *t = p->r->resolved;
-    const struct statfs_res *space;
-    uint64_t size = s3_slot_upload_size(&p->slot);
-    int status = PATHFS_CALL(t->f, tc_statfs, t->steps[MIN(t->n_steps, t->path.n) - 1].ino, on_statfs);
-
-    if (status != 0)
-        return pathfs_is_gone(status) ? 0 : status;
-    space = t->f->reply.data;
-    return space->bytes_total > 0 && size > space->bytes_total ? S3_NO_ROOM : 0;
-}
-
 static int store(struct part *p, uint64_t len)
 {
     uint64_t max = p->r->s3->files->upload_max;
@@ -111,7 +94,7 @@ static int store(struct part *p, uint64_t len)
     s3_slot_request(p->r->s3, p->upload.id, &p->slot);
     while (!p->slot_ready)
         fiber_wait(p->r->f);
-    status = check_quota(p);
+    status = len == S3_LENGTH_UNKNOWN ? 0 : s3_upload_reserve(p->r, &p->upload, p->slot.number, len);
     status = status ? status : write_part(p);
     s3_slot_release(&p->slot, !p->renaming);
     return s3_upload_status(status);

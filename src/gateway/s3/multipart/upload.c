@@ -15,6 +15,8 @@
 #include "gateway/s3/operations/tagging.h"
 #include "gateway/s3/rights.h"
 #include "gateway/s3/versions/lock.h"
+#include "gateway/s3/versions/select.h"
+#include "gateway/upload/reservation.h"
 #include "pathfs/remove.h"
 #include "pathfs/resolve.h"
 
@@ -74,10 +76,40 @@ int s3_upload_find(struct s3_request *r, struct s3_upload *out)
     return strcmp(s3_field_text(&out->dir->record, "key"), key) != 0 ? S3_NO_UPLOAD : (int)s3_may_use_upload(r, &out->dir->record);
 }
 
+int s3_upload_reserve(struct s3_request *r, const struct s3_upload *upload, unsigned number, uint64_t bytes)
+{
+    const struct s3_resolved *t = r->resolved;
+    const struct s3_object *replaced = s3_key_versioning(t) == VERSIONING_ENABLED ? NULL : s3_resolved_object(t);
+    struct reservation res = {.dir = S3_UPLOADS_DIR, .id = upload->id, .holder = upload->dir->node.ino,
+                              .target = fiber_own(r->f, tc_asprintf("%.*s/%s", S3_UPLOAD_PREFIX_SIZE - 1, upload->id, r->key)),
+                              .replaced = replaced ? replaced->node : (struct node){0}};
+    int status = -TC_E_CHANGED;
+
+    for (unsigned depth = MIN(t->n_steps, t->path.n); status == -TC_E_CHANGED && depth > 1; depth--) {
+        res.parent = t->steps[depth - 1].ino;
+        status = S_ISDIR(t->steps[depth - 1].mode) ? reservation_add(r->f, &res, number, bytes) : -TC_E_CHANGED;
+    }
+    if (status == -TC_E_DQUOT)
+        return s3_fail_because(r, S3_QUOTA, "The quota has no space left for this and the other unfinished uploads; abort some of them, "
+                               "delete objects, or raise the quota.");
+    return status == -TC_E_CHANGED ? S3_NO_BUCKET : status;
+}
+
 int s3_upload_remove(struct fiber *f, struct s3 *s3, uint64_t parent, const char *id)
 {
+    const struct reservation_list *reserved;
+    struct node dir;
+    int status;
+
     s3_layout_forget(s3, id);
-    return s3_upload_status(pathfs_remove(f, (struct pathfs_name){.dir = parent, .name = id}, (struct pathfs_user){0}, NULL));
+    status = pathfs_lookup(f, 0, parent, id, &dir);
+    if (status != 0)
+        return s3_upload_status(status);
+    reserved = reservation_find(f, S3_UPLOADS_DIR, id, dir.ino);
+    status = pathfs_remove(f, (struct pathfs_name){.dir = parent, .name = id}, (struct pathfs_user){0}, NULL);
+    if (status == 0)
+        reservation_release(f, reserved);
+    return s3_upload_status(status);
 }
 
 int s3_abort_upload(struct s3_request *r)
@@ -106,7 +138,7 @@ static enum s3_error read_checksum_type(const struct s3_request *r, struct s3_fi
     return strcmp(type, "COMPOSITE") == 0 || (strcmp(type, "FULL_OBJECT") == 0 && a->kind == S3_KIND_CRC) ? S3_OK : S3_BAD_REQUEST;
 }
 
-/* The record comes last, because there is no upload without it. */
+/* The record comes last, because there is no upload without it. An upload counts as one file towards a quota. */
 static int create_files(struct s3_request *r, const char *id, struct s3_fields *record, struct node *out)
 {
     struct fiber *f = r->f;
@@ -114,7 +146,14 @@ static int create_files(struct s3_request *r, const char *id, struct s3_fields *
     int status = pathfs_private_dir(f, S3_UPLOADS_DIR, true, &parent);
 
     status = status ? status : pathfs_make(f, parent.ino, id, S_IFDIR | 0700, NULL, (struct tc_cred){0}, out);
-    status = status ? status : pathfs_make(f, out->ino, S3_UPLOAD_DATA, S_IFREG | 0600, NULL, (struct tc_cred){0}, NULL);
+    if (status != 0)
+        return status;
+    status = s3_upload_reserve(r, &(struct s3_upload){.id = id, .dir = &(struct s3_object){.node = *out}}, 0, 0);
+    if (status != 0) {
+        (void)s3_upload_remove(f, r->s3, parent.ino, id); /* After a failure, the sweep deletes it. */
+        return status;
+    }
+    status = pathfs_make(f, out->ino, S3_UPLOAD_DATA, S_IFREG | 0600, NULL, (struct tc_cred){0}, NULL);
     status = status ? status : s3_tags_store(f, &(struct s3_object){.node = *out}, r->tags);
     status = status ? status : s3_acl_prepare(f, out->ino, r->acl, record);
     return status ? status : s3_record_store(f, out->ino, record);

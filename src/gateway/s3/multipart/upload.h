@@ -29,7 +29,9 @@ struct s3_upload {
 
 /* Finds the upload that ?uploadId names, which must belong to the request's bucket and key. The ID is set even after a failure. */
 int s3_upload_find(struct s3_request *r, struct s3_upload *out);
-/* Deletes an upload with all its parts. */
+/* Reserves @bytes for a part under the quotas of the request's key (upload/reservation.h). */
+int s3_upload_reserve(struct s3_request *r, const struct s3_upload *upload, unsigned number, uint64_t bytes);
+/* Deletes an upload with all its parts and reservations. */
 int s3_upload_remove(struct fiber *f, struct s3 *s3, uint64_t parent, const char *id);
 /* A file that has disappeared during a request means that its upload has been completed or aborted. */
 static inline int s3_upload_status(int status)
