@@ -12,7 +12,7 @@
  *   BUSY     Another client holds the directory, and is alive.
  *   ROFS     The directory has been taken from this client and is `in_use`, or the client is read-only.
  *   AGAIN    The former owner's writes could not be fenced within 20 s.
- *   VERSION  The cluster's feature level is too low.
+ *   VERSION  The cluster's feature level was too low at some time during the call.
  */
 struct tc_call *tc_owner_acquire(struct tc_client *c, const struct owner_req *req, tc_status_fn *fn, void *arg);
 /* Whether that is known to be the case, so that the servers may not understand the messages. */

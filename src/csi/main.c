@@ -11,6 +11,7 @@
 #include "csi/controller/controller.h"
 #include "csi/identity.h"
 #include "csi/node.h"
+#include "csi/ownership.h"
 #include "csi/root.h"
 #include "csi/server.h"
 #include "csi/static.h"
@@ -89,6 +90,7 @@ static int run(const struct cli *cli)
     size_t n = 1;
     int status = root_init();
 
+    status = status < 0 ? status : ownership_init();
     if (status < 0)
         return cli_failed(cli, "cannot allocate shared memory: %s", strerror(-status));
     if (driver.node)

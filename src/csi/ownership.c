@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -21,9 +22,18 @@
 #include "csi/root.h"
 #include "csi/sharing.h"
 #include "csi/target.h"
+#include "csi/unowned.h"
 
 #define SHARED_ATTRIBUTE "user.tercet.csi.shared"
 #define NOTE_READERS "+"
+
+static _Atomic bool *inherited_are_marked; /* shared with the children */
+
+int ownership_init(void)
+{
+    inherited_are_marked = mmap(NULL, sizeof *inherited_are_marked, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    return inherited_are_marked == MAP_FAILED ? -errno : 0;
+}
 
 static char *text_of(struct wire_str s)
 {
@@ -138,19 +148,52 @@ static int acquire_failed(struct call *call, const struct volume *v, const struc
                      "key, or another node has taken over a directory above the volume", driver.node, v->id);
 }
 
+/* Precedes a claim. Of a node that marks the volume and one that claims it, at least one sees what the other has done (PROTOCOL 22.4). */
+static int claim_prepare(struct call *call, const struct volume *v, bool read_only, bool writes)
+{
+    const int r = record_get(v->data, &(struct owner_res){0});
+
+    if (r == -TC_E_VERSION)
+        return read_only ? 0 : unowned_mark(call, v);
+    if (r < 0)
+        return r == -TC_E_PERM ? 0 : request_failed(call, v->id, r);
+    return writes ? 0 : unowned_check(call, v);
+}
+
+/* Follows a claim that has ended with @r. If this node @writes already, other marks are stale, or their nodes will renew them. */
+static int claim_conclude(struct call *call, const struct volume *v, int r, bool writes)
+{
+    if (r == -TC_E_VERSION)
+        return 0;
+    if (writes)
+        return r == 0 ? unowned_unmark(call, v, true) : r == -TC_E_BUSY ? unowned_mark(call, v) : 0;
+    if (unowned_unmark(call, v, false) < 0)
+        return -1;
+    if (r < 0 || unowned_check(call, v) == 0)
+        return 0;
+    call_wake_background(call); /* The sweep releases the claim. */
+    return -1;
+}
+
 int ownership_acquire(struct call *call, const struct volume *v, const Csi__V1__NodePublishVolumeRequest *q, bool read_only)
 {
     const bool shared = is_shared(v, q, read_only), frees_readers = is_shared(v, q, true);
     struct owner_req req = {.has_ctx = true, .op = shared ? OWNER_SHARE : OWNER_CLAIM, .name = wire_str_of(driver.node)};
+    bool writes;
     int r;
 
     if (shared && read_only)
         return 0;
+    writes = volume_is_published(v->id, v->data, false);
+    if ((shared ? unowned_unmark(call, v, false) : claim_prepare(call, v, read_only, writes)) < 0)
+        return -1;
     req.note = wire_str_of(tc_asprintf("%s%s %s", frees_readers ? NOTE_READERS : "", driver.name, v->id));
     req.in_use = volume_is_published(v->id, v->data, !frees_readers);
     r = message_send(v->data, MSG_OWNER, &req, NULL);
     if (shared && owns_nothing(r))
         return 0;
+    if (!shared && claim_conclude(call, v, r, writes) < 0)
+        return -1;
     if (r == -TC_E_VERSION)
         LOG_WARN("csi", "ReadWriteOnce is not enforced; upgrade this node's client and the servers, and then run tercet meta upgrade",
                  "volume=%s", cli_quote(v->id));
@@ -173,7 +216,7 @@ static int release_if_unused(struct call *call, const struct volume *v, struct o
     int r;
 
     *out = (struct owner_res){0};
-    if (volume_lock(call, v) < 0)
+    if (volume_lock(call, v) < 0 || (!volume_is_published(v->id, v->data, false) && unowned_unmark(call, v, false) < 0))
         return -1;
     r = record_get(v->data, out);
     if (r < 0)
@@ -229,9 +272,51 @@ static int sweep_mount(struct call *call, const char *path, bool of_static_volum
     return 0;
 }
 
+static int mark_unless_owned(struct call *call, const struct volume *v)
+{
+    struct owner_res now;
+    int r;
+
+    if (volume_lock(call, v) < 0)
+        return -1;
+    if (!volume_is_published(v->id, v->data, false))
+        return 0;
+    r = record_get(v->data, &now);
+    if (r < 0 && r != -TC_E_VERSION)
+        return r == -TC_E_PERM ? 0 : request_failed(call, v->id, r);
+    return r == 0 && (now.mine || now.fenced) ? 0 : unowned_mark(call, v);
+}
+
+/* Marks what an earlier driver has published. Only the kubelet knows the access modes, so its next call claims or unmarks each volume. */
+static int mark_inherited(struct call *call)
+{
+    FILE *table = fopen("/proc/self/mountinfo", "re");
+    struct mountinfo m;
+    int r = 0;
+
+    if (!table)
+        return call_fail(call, GRPC_INTERNAL, "cannot read the mount table: %s", strerror(errno));
+    while (mountinfo_next(table, &m)) {
+        const char *id = target_writable_volume(&m);
+        struct volume v;
+
+        if (!id)
+            continue;
+        if (volume_open(call, id, &v) < 0 ? call_code(call) != GRPC_NOT_FOUND : mark_unless_owned(call, &v) < 0)
+            r = -1;
+        volume_close(&v);
+    }
+    (void)fclose(table);
+    return r;
+}
+
 int ownership_sweep(struct call *call)
 {
-    const int r = sweep_mount(call, driver.root, false);
+    bool failed;
 
-    return driver.static_mount && sweep_mount(call, driver.static_mount, true) < 0 ? -1 : r;
+    if (!*inherited_are_marked)
+        *inherited_are_marked = mark_inherited(call) == 0;
+    failed = unowned_sweep(call) < 0 || !*inherited_are_marked;
+    failed = sweep_mount(call, driver.root, false) < 0 || failed;
+    return (driver.static_mount && sweep_mount(call, driver.static_mount, true) < 0) || failed ? -1 : 0;
 }

@@ -9,6 +9,8 @@
 
 #define OWNERSHIP_SWEEP_S 30
 
+/* Call this before the first fork. Returns 0 or a negative errno value. */
+TC_MUST_CHECK int ownership_init(void);
 /* Makes sure that @q may publish the locked volume @v on this node. */
 TC_MUST_CHECK int ownership_acquire(struct call *call, const struct volume *v, const Csi__V1__NodePublishVolumeRequest *q, bool read_only);
 /* Fails if the volume has been taken from this node, or belongs to another. */
@@ -17,5 +19,5 @@ TC_MUST_CHECK int ownership_check(struct call *call, const struct volume *v);
 TC_MUST_CHECK int ownership_unfence_deleted(struct call *call, const char *path);
 /* Releases the volume if this node holds it and has not published it. It takes the volume's lock. */
 int ownership_release(struct call *call, const char *id);
-/* Does the same for all volumes, after calls that were killed or could not reach the servers. */
+/* Does the same for all volumes, after calls that were killed or could not reach the servers. It also maintains the marks. */
 int ownership_sweep(struct call *call);

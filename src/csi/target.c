@@ -132,6 +132,21 @@ bool volume_is_published(const char *volume_id, int data, bool readers)
     return found;
 }
 
+/* The kubelet calls every target "mount", which distinguishes a static volume from a subPath and from the driver's own directory. */
+char *target_writable_volume(const struct mountinfo *m)
+{
+    char id[sizeof(m->root)], dir[sizeof(m->dir)];
+
+    if (m->read_only)
+        return NULL;
+    if (volume_of(m, id))
+        return *id ? tc_strdup(id) : NULL;
+    memcpy(id, m->root, sizeof(id));
+    memcpy(dir, m->dir, sizeof(dir));
+    (void)cut_suffix(id, "//deleted");
+    return may_be_static(m) && cut_suffix(dir, "/mount") ? tc_strdup(id) : NULL;
+}
+
 static int attach(const struct target *t, int tree)
 {
     bool made = mkdirat(t->parent, t->name, 0750) == 0;

@@ -32,6 +32,8 @@ enum target_use target_use(const struct target *t, const char *volume_id, struct
 bool target_shows(const struct target *t, int data, bool same_mount);
 /* Whether the volume's open directory @data is bound anywhere. Read-only binds count only with @readers. A deleted volume's ID is "". */
 bool volume_is_published(const char *volume_id, int data, bool readers);
+/* Returns the ID of the volume that @m probably publishes for writing, or NULL. Confirm it with volume_is_published(). */
+char *target_writable_volume(const struct mountinfo *m);
 
 /* Creates @t if necessary, and binds the directory @source there. The MOUNT_ATTR_ flags are set before the mount appears anywhere. */
 TC_MUST_CHECK int target_bind(const struct target *t, int source, uint64_t attributes);

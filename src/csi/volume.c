@@ -53,6 +53,7 @@ static int open_provisioned(struct call *call, const char *id, struct volume *ou
     if (!id_is_valid(id))
         return call_fail(call, GRPC_NOT_FOUND, "there is no volume with the ID '%s'", id);
     out->guard = open_below(root, tc_asprintf("volumes/%s", id));
+    (void)close(root); /* This preserves errno. */
     out->data = out->guard < 0 ? -1 : open_below(out->guard, "data");
     return out->data < 0 ? open_failed(call, id, tc_asprintf("%s/volumes/%s/data", driver.root, id)) : 0;
 }
@@ -66,4 +67,12 @@ int volume_open(struct call *call, const char *id, struct volume *out)
 int volume_lock(struct call *call, const struct volume *v)
 {
     return flock(v->guard, LOCK_EX) < 0 ? call_fail(call, GRPC_INTERNAL, "cannot lock volume %s: %s", v->id, strerror(errno)) : 0;
+}
+
+void volume_close(const struct volume *v)
+{
+    if (v->data >= 0)
+        (void)close(v->data);
+    if (v->guard >= 0)
+        (void)close(v->guard);
 }

@@ -16,5 +16,7 @@ struct volume {
 
 /* Follows neither symbolic links nor mounts. It does not ask whether a static volume may be published (static.h). */
 TC_MUST_CHECK int volume_open(struct call *call, const char *id, struct volume *out);
-/* Excludes this node's other jobs for the volume until the process exits. */
+/* Excludes this node's other jobs for the volume until it is closed. */
 TC_MUST_CHECK int volume_lock(struct call *call, const struct volume *v);
+/* For a job that visits many volumes. It may follow a failed volume_open(). */
+void volume_close(const struct volume *v);

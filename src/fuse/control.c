@@ -316,6 +316,9 @@ static void ownership(fuse_req_t req, fuse_ino_t node, const struct tercet_messa
 
     if (!who->privileged || !confine_reaches_root(req, node)) {
         acquired(op, -TC_E_PERM);
+    } else if (r == 0 && m->type == MSG_OWNER && (q.change.op == OWNER_CLAIM || q.change.op == OWNER_SHARE)) {
+        q.change.ino = op->ino;
+        op->call = tc_owner_acquire(op->m->client, &q.change, acquired, op);
     } else if (tc_owners_unsupported(op->m->client)) {
         acquired(op, -TC_E_VERSION);
     } else if (r == 0 && m->type == MSG_OWNER_GET) {
@@ -323,9 +326,6 @@ static void ownership(fuse_req_t req, fuse_ino_t node, const struct tercet_messa
         op->call = tc_leader_request(op->m->client, MSG_OWNER_GET, &q.get, trash_answered, op);
     } else if (r == 0 && q.change.op == OWNER_RELEASE) {
         op->call = tc_leader_request(op->m->client, MSG_OWNER, &q.change, trash_answered, op);
-    } else if (r == 0 && (q.change.op == OWNER_CLAIM || q.change.op == OWNER_SHARE)) {
-        q.change.ino = op->ino;
-        op->call = tc_owner_acquire(op->m->client, &q.change, acquired, op);
     } else {
         acquired(op, -TC_E_INVAL);
     }

@@ -26,7 +26,7 @@ struct owner_call {
     struct owner_req req;
     enum owner_step step;
     bool fenced, has_revoked;
-    uint64_t gives_up_at;
+    uint64_t began_at;
     struct evict_progress progress;
     uint64_t session, last_seq, last_op; /* what SETTLE waits for */
     struct inode *cursor;                /* pinned; the next that FORGET examines */
@@ -45,7 +45,7 @@ static void pause_call(struct owner_call *o)
 {
     struct env *env = o->call.c->env;
 
-    if (env_now(env) > o->gives_up_at) {
+    if (env_now(env) > o->began_at + PATIENCE_NS) {
         call_finish(&o->call, -TC_E_AGAIN);
         return;
     }
@@ -230,7 +230,12 @@ static void owner_tick(struct tc_call *call)
     struct owner_req change = o->req;
 
     if (tc_owners_unsupported(call->c)) {
-        call_finish(call, -TC_E_VERSION);
+        if (call->c->link.alive_sent > o->began_at) {
+            call_finish(call, -TC_E_VERSION);
+            return;
+        }
+        session_look(&call->c->link); /* The level may have been raised since the last keepalive (PROTOCOL 22.4). */
+        pause_call(o);
         return;
     }
     call->busy = o->step != SETTLE;
@@ -279,7 +284,7 @@ struct tc_call *tc_owner_acquire(struct tc_client *c, const struct owner_req *re
     o->note = tc_asprintf("%.*s", (int)req->note.n, req->note.n ? req->note.p : "");
     o->req = (struct owner_req){
         .op = req->op, .ino = req->ino, .name = wire_str_of(o->name), .note = wire_str_of(o->note), .in_use = req->in_use};
-    o->gives_up_at = env_now(c->env) + PATIENCE_NS;
+    o->began_at = env_now(c->env);
     o->timer.fn = resume;
     return call_start(call);
 }

@@ -163,6 +163,40 @@ def driver_dies_before_the_release(a, b):
     b.refused('used')
 
 
+def marks(node):
+    return os.listdir(node.mount.path + '/unowned') if os.path.exists(node.mount.path + '/unowned') else []
+
+
+@suite.case
+def volumes_of_an_earlier_driver(a, b):
+    """The new driver protects them before the kubelet has repeated its calls."""
+    a.driver.kill()
+    volumes = 'kept', 'ended', 'vanished', 'shared', 'contested'
+    for volume in volumes:
+        a.create(volume)
+        sh('mkdir {1} && mount --bind {0} {1}'.format(f'{a.mount.path}/volumes/{volume}/data', a.at(volume, 'pod')['target_path']))
+    b.publish('contested')
+    a.driver.start()
+    wait_until('the marks', lambda: len(marks(b)) == len(volumes))
+    b.unpublish('contested')
+    for volume in volumes:
+        assert 'in use on node a' in b.refused(volume)
+    a.publish('kept')
+    assert 'access mode allows only one' in b.refused('kept')
+    for node in b, a:
+        node.publish('shared', mode=MANY)
+    for volume in 'ended', 'contested':
+        a.unpublish(volume)
+        b.publish(volume)
+    assert len(marks(b)) == 1
+    a.unpublish('shared')
+    a.driver.kill()
+    sh(f'umount -i -l {a.pods}/pod/vanished/mount')
+    a.driver.start()
+    b.take_over('vanished')
+    assert not marks(b)
+
+
 @suite.case
 def machine_freezes(c, a, b):
     """The machine also runs the leader and a storage node, which do not return."""
@@ -239,7 +273,7 @@ def evicted_owner(c, a, b):
 
 
 def upgrade(c, a, b, build, programs):
-    """Volumes work with older programs. One that is already published gets its owner when the kubelet repeats the call."""
+    """Volumes work with older programs. One that is already published stays on its node, and gets its owner with the next call."""
     a.create('v')
     write(a.publish('v') + '/file', 'old')
     assert a.driver.said('not enforced') and not a.condition('v').abnormal
@@ -250,22 +284,24 @@ def upgrade(c, a, b, build, programs):
     c.wait_healthy()
     b.publish('v')
     b.unpublish('v')
+    a.create('new')
     c.tercet('meta', 'upgrade')
-
-    def is_enforced():
-        a.publish('v')
-        try:
-            b.publish('v')
-        except grpc.RpcError as e:
-            return 'in use on node a' in e.details()
-        return b.unpublish('v')
-    wait_until('the clients to learn the feature level', is_enforced)
+    assert 'in use on node a' in b.refused('v')
+    b.publish('new')
+    assert 'in use on node b' in a.refused('new')
+    b.unpublish('new')
+    a.publish('v')
+    assert 'access mode allows only one' in b.refused('v') and not marks(b)
     b.mount.umount()
     released.with_programs_of(b.mount, build)
     b.mount.mount()
     b.create('w')
     write(b.publish('w') + '/file', 'old client')
     assert b.driver.said('volume=w')
+    refusal = a.refused('w')
+    assert 'in use on node b' in refusal
+    os.unlink(refusal.split('delete ')[-1])
+    a.publish('w')
 
 
 def main():
@@ -289,6 +325,7 @@ def main():
                 readers_do_not_hold_the_volume(a, b)
                 controller_on_a_former_owner(c, a, b)
                 driver_dies_before_the_release(a, b)
+                volumes_of_an_earlier_driver(a, b)
                 machine_freezes(c, a, b)
                 evicted_owner(c, a, b)
         finally:
