@@ -14,11 +14,12 @@
 /*
  * Returns whether a journal that was deleted at @removed, in the same run of deletions as its database and before it, is restored with that
  * database. A write-ahead log may have transactions that the database lacks, and is harmless unless the database was written afterwards.
- * A rollback journal would undo the transaction that its deletion has committed.
+ * The same is true of a rollback journal that was @hot. Any other would undo the transaction that its deletion has committed.
  */
-static inline bool trash_journal_belongs(enum journal_kind kind, uint64_t removed, uint64_t database_mtime)
+static inline bool trash_journal_belongs(enum journal_kind kind, bool hot, uint64_t removed, uint64_t database_mtime,
+                                         uint64_t database_btime)
 {
-    return kind != JOURNAL_ROLLBACK && database_mtime <= removed;
+    return (kind != JOURNAL_ROLLBACK || (hot && database_btime <= removed)) && database_mtime <= removed;
 }
 
 #define TRASH_UNFINISHED_PREFIX ".tercet-restore-"

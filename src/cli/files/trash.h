@@ -34,6 +34,7 @@ struct trash_entry {
     /* `whole`: it is a tree that is kept whole. `replaced`: it is a previous version of the file that has its name now. */
     bool whole, replaced;
     bool before_tree; /* it was deleted before the tree that holds it was deleted whole, so it is no part of that tree */
+    bool hot_journal; /* as in trash_item */
     bool in_deleted;  /* the directory that holds it is deleted too */
     bool was_hidden;  /* a deleted directory above it was more private than the one that has its path now */
     int fd;           /* the live directory through which it was found; borrowed */

@@ -211,15 +211,22 @@ static void items_learn(struct merge *m, const struct trash_entry *e)
     trash_entries_free(&items);
 }
 
-/* Returns whether the journal @e was deleted together with @database, whose newest entry has just been restored and has this @mtime. */
-static bool was_deleted_with(const struct trash_entry *e, enum journal_kind kind, const struct group *database, struct timespec mtime)
+static uint64_t ns_of(struct statx_timestamp t)
 {
-    if (!database || !database->restored || database->first->dir != e->dir || !database->first->id)
+    return (uint64_t)t.tv_sec * NS_PER_S + t.tv_nsec;
+}
+
+/* Returns whether the journal @e belongs to the file @st, which has its database's name now. @database has the entries of that name. */
+static bool journal_belongs(const struct trash_entry *e, enum journal_kind kind, const struct group *database, const struct statx *st)
+{
+    if (!database || !database->restored) /* The deletion may have been interrupted. A rename would have changed the ctime. */
+        return kind == JOURNAL_ROLLBACK && e->hot_journal && !e->in_deleted && ns_of(st->stx_ctime) <= e->removed;
+    if (database->first->dir != e->dir || !database->first->id)
         return false;
     if (e->id > database->first->id)
         return true;
     return database->first->removed < e->removed + RUN_NS && (database->n == 1 || database->first[1].id < e->id) &&
-           trash_journal_belongs(kind, e->removed, (uint64_t)mtime.tv_sec * NS_PER_S + (uint64_t)mtime.tv_nsec);
+           trash_journal_belongs(kind, e->hot_journal, e->removed, ns_of(st->stx_mtime), ns_of(st->stx_btime));
 }
 
 /* Returns whether @e is a journal that its database has outlived. Names are restored in sorted order, so the database comes first. */
@@ -228,9 +235,9 @@ static bool is_journal(const struct merge *m, const struct trash_entry *e)
     const struct journal_name journal = journal_name_parse(wire_str_of(e->path), e->mode);
     char *database = e->id && journal.database.n ? tc_asprintf("%.*s", (int)journal.database.n, journal.database.p) : NULL;
     const struct group *g = database ? bsearch(database, m->groups, m->n_groups, sizeof(*m->groups), group_by_name) : NULL;
-    struct stat st;
-    bool spent = database && fstatat(m->fd, database, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
-                 !was_deleted_with(e, journal.kind, g, st.st_mtim);
+    struct statx st;
+    bool spent = database && statx(m->fd, database, AT_SYMLINK_NOFOLLOW, STATX_BASIC_STATS | STATX_BTIME, &st) == 0 &&
+                 !journal_belongs(e, journal.kind, g, &st);
 
     free(database);
     return spent;

@@ -181,8 +181,7 @@ static void print_outcome(const struct restoring *r, bool is_dir)
         printf("%" PRIu64 " older %s in the trash; see tercet trash list\n", report->older,
                report->older == 1 ? "entry remains" : "entries remain");
     if (report->journals)
-        printf("%" PRIu64 " *-journal, *-wal or *-shm %s in the trash; restoring one could make SQLite undo committed transactions,\n"
-               "but a database that was deleted after a crash in mid-transaction needs its journal before it is opened\n",
+        printf("%" PRIu64 " *-journal, *-wal or *-shm %s in the trash; restoring one could make SQLite undo committed transactions\n",
                report->journals, report->journals == 1 ? "file remains" : "files remain");
 }
 

@@ -8,6 +8,7 @@
 #include "client/inodes/dentry_revocation.h"
 #include "client/ops/ops.h"
 #include "client/writeback/writeback.h"
+#include "namespace/journal_rule.h"
 
 #include <stdio.h> /* RENAME_EXCHANGE */
 #include <sys/stat.h>
@@ -274,6 +275,8 @@ struct unlink_call {
     struct condition only;
     struct author by;
     uint64_t stamp; /* of the directory, when it was sent */
+    bool database_known;
+    uint64_t database; /* of an SQLite journal; 0: there is none */
 };
 
 static void unlink_done(struct rpc *r, int status, const void *res)
@@ -319,6 +322,52 @@ static struct going going_of(struct tc_client *c, struct inode *d, const char *n
     return g;
 }
 
+static void database_found(struct rpc *r, int status, const void *res)
+{
+    struct unlink_call *u = r->arg;
+    const struct entry_res *e = res;
+
+    u->call.busy = false;
+    u->database_known = true;
+    u->database = status == 0 && e->has_attr ? e->attr.ino : 0;
+    if (u->call.answered)
+        call_finish(&u->call, status);
+    else
+        call_wake(&u->call);
+}
+
+/* Finds the database if @u deletes a rollback journal. Returns true if the call has to wait for that. */
+static bool database_waits(struct unlink_call *u)
+{
+    struct tc_client *c = u->call.c;
+    const struct journal_name journal = journal_name_parse(wire_str_of(u->name), u->dir ? S_IFDIR : S_IFREG);
+    struct lookup_req req = {.parent = u->call.ino->ino, .name = journal.database};
+    char *name;
+
+    if (u->database_known || journal.kind != JOURNAL_ROLLBACK || !c->link.trash || c->link.level < LEVEL_POSIX)
+        return false;
+    name = tc_asprintf("%.*s", (int)journal.database.n, journal.database.p);
+    u->database_known = dir_find(c, u->call.ino, name, &u->database);
+    free(name);
+    if (u->database_known)
+        return false;
+    u->call.busy = true;
+    RPC(c, MSG_LOOKUP, RPC_READ | RPC_TO_LEADER, lookup_req, &req, entry_res, database_found, u);
+    return true;
+}
+
+/* SQLite has the database open for writing when it commits by deleting the journal, however it locks (PROTOCOL 14.4). */
+static bool is_hot_journal(const struct unlink_call *u)
+{
+    const struct inode *database = u->database ? inode_find(u->call.c, u->database) : NULL;
+
+    for (const struct tc_file *f = database ? database->files : NULL; f; f = f->next) {
+        if (f->flags & TC_OPEN_WRITE)
+            return false;
+    }
+    return u->database != 0;
+}
+
 static void unlink_tick(struct tc_call *call)
 {
     struct unlink_call *u = container_of(call, struct unlink_call, call);
@@ -327,6 +376,8 @@ static void unlink_tick(struct tc_call *call)
                              .has_deleter = u->by.given, .deleter = author_wire(&u->by), .has_guard = u->by.guarded, .guard = u->by.guard};
     struct going g;
 
+    if (database_waits(u))
+        return;
     bulk_unlink(call->c, call->ino, u->name);
     if (change_waits(call, call->ino, NULL) || batch_lookup_wait_exclusive(call, call->ino, u->name) ||
         truncate_commit_name(call, call->ino, u->name))
@@ -336,6 +387,7 @@ static void unlink_tick(struct tc_call *call)
     req.closed = g.closed;
     req.written = g.written;
     req.size = g.size;
+    req.hot_journal = is_hot_journal(u);
     u->stamp = name_stamp(call->ino);
     call->busy = true;
     CHANGE(call->c, MSG_UNLINK, unlink_req, &req, unlink_done, u);

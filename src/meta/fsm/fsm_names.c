@@ -274,7 +274,8 @@ static int unlink_check(struct fsm *f, const struct unlink_req *req, struct name
 
 int op_unlink(struct fsm *f, const struct unlink_req *req, const struct stream_op *batched)
 {
-    struct names_op op = {.how = {.written = req->written, .size = req->size, .by = DELETER_OF(req)}, .plan.now = f->now};
+    struct names_op op = {.how = {.written = req->written, .size = req->size, .hot_journal = req->hot_journal, .by = DELETER_OF(req)},
+                          .plan.now = f->now};
     int r = unlink_check(f, req, &op);
 
     return r < 0 ? r : names_finish(f, req->ctx.session, &op, batched);

@@ -15,6 +15,7 @@
  * minute.
  */
 #include "meta/trash/trash_int.h"
+
 #include "namespace/trash_rule.h"
 
 #define ABANDONED_NS (60 * NS_PER_S) /* longer than a failover interrupts a client */
@@ -115,8 +116,10 @@ static struct inode *entry_next(struct fsm *f, const struct inode *dir, uint64_t
 
 static void entry_delete(struct fsm *f, const struct dentry *e, struct inode *in, uint64_t removed)
 {
+    const bool hot = journal_name_parse(e->name, in->mode).kind == JOURNAL_ROLLBACK; /* No commit has deleted it. */
+
     trash_added(in); /* A directory comes back with the mtime that it has now. */
-    dentry_remove(f, e, in, &(struct deletion){.min_keep = ITEM_KEEP_SECONDS, .earlier = removed});
+    dentry_remove(f, e, in, &(struct deletion){.min_keep = ITEM_KEEP_SECONDS, .earlier = removed, .hot_journal = hot});
     inode_touch(f, e->dir);
     effect_add(f, FSM_LINKS_CHANGED, in->ino, 0);
 }

@@ -253,11 +253,12 @@ static uint64_t size_of(const struct fsm_trash *t, const struct inode *in)
 
 struct seen_name {
     UT_hash_handle hh;
+    uint64_t mtime, btime; /* of the newest file of that name */
     char name[];
 };
 
 /* Adds @name to the set, in the memory of the answer. False: it was there already. */
-static bool first_of_name(struct looking *l, struct seen_name **seen, struct wire_str name)
+static bool first_of_name(struct looking *l, struct seen_name **seen, struct wire_str name, const struct inode *in)
 {
     struct seen_name *s;
 
@@ -266,6 +267,8 @@ static bool first_of_name(struct looking *l, struct seen_name **seen, struct wir
         return false;
     s = wire_arena_alloc(l->a, sizeof(*s) + name.n);
     if (s) {
+        s->mtime = in->mtime;
+        s->btime = in->btime;
         memcpy(s->name, name.p, name.n);
         HASH_ADD_KEYPTR(hh, *seen, s->name, name.n, s);
     }
@@ -279,7 +282,7 @@ static bool is_spent_journal(struct seen_name *seen, const struct fsm_trash *t)
 
     if (journal.kind == JOURNAL_ROLLBACK) /* The totals include a write-ahead log, although it may stay in the trash. */
         HASH_FIND(hh, seen, journal.database.p, journal.database.n, s);
-    return s != NULL;
+    return s && !trash_journal_belongs(journal.kind, t->hot_journal, t->removed, s->mtime, s->btime);
 }
 
 /*
@@ -300,7 +303,7 @@ static bool sum_up(struct looking *l, struct work_budget *budget, uint64_t dir, 
 
         whole = in && work_left(budget);
         work_spend(budget, WORK_ROWS, 1);
-        if (!whole || is_spent_journal(seen, &t) || !first_of_name(l, &seen, t.name))
+        if (!whole || is_spent_journal(seen, &t) || !first_of_name(l, &seen, t.name, in))
             continue;
         if (S_ISDIR(in->mode) && inode_is(in, STANDING_TRASHED)) {
             whole = !in->trash.held || sum_up(l, budget, t.ino, depth + 1, files, bytes);

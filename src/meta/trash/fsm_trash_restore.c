@@ -143,18 +143,39 @@ static bool belongs(struct fsm *f, const struct restore *r, const struct inode *
     return t->removed >= r->req->since && t->until > t->removed && !(S_ISDIR(in->mode) && clone_tree_begun(f, in));
 }
 
+/* Whether another file called @name was deleted after the entry @t, or may have been. The newer entries have moved to @dir by now. */
+static bool was_replaced_since(struct fsm *f, const struct inode *dir, struct wire_str name, const struct fsm_trash *t)
+{
+    constexpr unsigned rows_max = 256; /* These are only the items that stay in the trash. */
+    struct row_bounds bounds;
+    struct kv_iter *it = trash_newest(f, &bounds, dir->ino);
+    bool found = false;
+
+    for (unsigned n = 0; !found && kv_iter_valid(it); kv_iter_prev(it), n++) {
+        struct fsm_trash newer;
+
+        found = n == rows_max || !trash_decode(kv_iter_value(it), &newer) ||
+                (newer.id > t->id && newer.name.n == name.n && memcmp(newer.name.p, name.p, name.n) == 0);
+    }
+    row_iter_end(f, it);
+    return found;
+}
+
 /* Entries are restored newest first, so a journal finds its database in @dir if it was deleted while that still existed. */
 static bool is_spent_journal(struct fsm *f, const struct inode *old, const struct inode *dir, const struct fsm_trash *t)
 {
     const struct journal_name journal = journal_name_parse(t->name, t->mode);
     const struct inode *database;
     struct dslot slot;
+    bool together;
 
     if (journal.kind == JOURNAL_NONE || fsm_level(f) < (journal.kind == JOURNAL_ROLLBACK ? LEVEL_RETENTION : LEVEL_EVIDENCE) ||
         dslot_find(f, dir->ino, journal.database, &slot) < 0 || !slot.found)
         return false;
-    database = old->trash.first && t->id >= old->trash.first ? fsm_inode_get(f, slot.ino) : NULL;
-    return !database || !trash_journal_belongs(journal.kind, t->removed, database->mtime);
+    together = (old->trash.first && t->id >= old->trash.first) || (t->hot_journal && !t->session); /* or its tree was deleted whole */
+    database = together ? fsm_inode_get(f, slot.ino) : NULL;
+    return !database || !trash_journal_belongs(journal.kind, t->hot_journal, t->removed, database->mtime, database->btime) ||
+           (t->hot_journal && was_replaced_since(f, dir, journal.database, t));
 }
 
 /* Is the entry @t, which would return to @dir, older than what its bucket last had under that key? */

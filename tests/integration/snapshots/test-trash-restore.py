@@ -91,6 +91,81 @@ def database(m):
     db.close()
 
 
+def crash_in_transaction(path):
+    """Leaves a database with one committed transaction, and with part of another that did not fit into the cache."""
+    Bank(path).move(0, 1).run('pragma cache_size=1', 'begin', 'update t set money = money + 1').crash()
+    assert os.path.exists(path + '-journal')
+
+
+def delete(top, names, how):
+    for name in names:
+        os.unlink(f'{top}/{name}')
+    if how == 'deleted':
+        os.rmdir(top)
+
+
+@suite.case
+def hot_journals(c, m, other):
+    """The journal of a crashed transaction comes back, whichever client has deleted it and in whichever order."""
+    orders = ('db-journal', 'db'), ('db', 'db-journal')
+    trials = [(via, names, how) for via in (m, other) for names in orders for how in ('deleted', 'emptied')]
+    for i, (via, names, how) in enumerate([*trials, (other, ['db-journal'], 'interrupted')]):
+        os.mkdir(top := f'{m.path}/hot-{i}')
+        crash_in_transaction(top + '/db')
+        size = sum(os.path.getsize(f'{top}/{name}') for name in names)
+        delete(f'{via.path}/hot-{i}', names, how)
+        if how == 'deleted':
+            item, = (e for e in json.loads(trash('list', m.path, '--json').stdout)['removed'] if e['path'] == f'hot-{i}')
+            assert (item['files'], item['bytes']) == (2, size), item
+        restore(top)
+        assert balances(top + '/db') == {0: 900, 1: 1100}, (via.path, names, how)
+    os.mkdir(top := m.path + '/hot-web')
+    crash_in_transaction(top + '/db')
+    g = Gateway(c)
+    g.start_healthy()
+    assert [g.ask('DELETE', '/files/hot-web' + name) for name in ('/db-journal', '/db', '')] == [204] * 3
+    g.stop()
+    restore(top)
+    assert balances(top + '/db') == {0: 900, 1: 1100}
+
+
+@suite.case
+def spent_journals(m, other):
+    """A journal stays in the trash if it was committed, or if its database has been modified or replaced since."""
+    def committed(top, uri='file:%s/db'):
+        db = sqlite3.connect(uri % top, uri=True, isolation_level=None)
+        db.execute('pragma cache_size=1')
+        db.execute('begin')
+        db.execute('update t set money = case id when 2 then 900 when 3 then 1100 else 1000 end')
+        write(top.replace(m.path, other.path) + '/neighbor', 'The committing client loses its cache of the directory.')
+        db.execute('commit')
+        db.close()
+
+    def unlocked(top):
+        committed(top, 'file:%s/db?nolock=1')
+
+    def modified(top):
+        crash_in_transaction(top + '/db')
+        os.unlink(top + '/db-journal')
+        shutil.copyfile(top + '/good', top + '/db')
+
+    def replaced(top):
+        crash_in_transaction(top + '/db')
+        os.unlink(top + '/db-journal')
+        os.rename(top + '/good', top + '/db')
+
+    for prepare in committed, unlocked, modified, replaced:
+        for how in 'deleted', 'emptied', 'kept':
+            name = f'/spent-{prepare.__name__}-{how}'
+            os.mkdir(top := m.path + name)
+            Bank(top + '/good').move(2, 3).close()
+            Bank(top + '/db').close()
+            prepare(top)
+            delete(other.path + name, [n for n in os.listdir(top) if how != 'kept' or n != 'db'], how)
+            restore(top)
+            assert not os.path.exists(top + '/db-journal') and balances(top + '/db') == {2: 900, 3: 1100}, name
+
+
 @suite.case
 def write_ahead_logs(m):
     """A log that its database has outlived stays in the trash. One with transactions that the database lacks comes back."""
@@ -245,6 +320,8 @@ if __name__ == '__main__':
         m, other = c.start().mount(options='allow_other'), c.mount('other')
         deep(m, other)
         young(m, other)
+        hot_journals(c, m, other)
+        spent_journals(m, other)
         for case in suite.chosen(interrupted, database, write_ahead_logs, temporary_names, merged, shared, asks_on_a_terminal):
             case(m)
             print('ok:', case.__name__)
