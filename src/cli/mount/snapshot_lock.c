@@ -32,8 +32,8 @@ const char *snapshot_lock_error(int r, enum failure *ret_code)
     } errors[] = {
         {TC_E_VERSION, FAIL_TOO_OLD, "the mount or a metadata server runs an older release without locks; tercet status shows the "
                                      "versions"},
-        {TC_E_ACCES, FAIL_PERMISSION, "only root can change locks, and not from a container; shortening one also needs a mount whose key "
-                                      "has the governance right"},
+        {TC_E_ACCES, FAIL_PERMISSION, "only root can change locks, and not from a container; weakening or removing one also needs a mount "
+                                      "whose key has the governance right"},
         {TC_E_PERM, FAIL_REFUSED, "its lock can only be extended, in the same mode; --bypass-governance overrides that for a governance "
                                   "lock, and nothing does for a compliance lock"},
         {TC_E_OPNOTSUPP, FAIL_REFUSED, "compliance mode is off; enable it with tercet lock policy --max=TIME"},

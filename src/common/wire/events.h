@@ -36,6 +36,7 @@ enum event_topic {
     EVENT_EXPIRY = 16,       /* Retained data expired early; the subject is an enum early_cause, and the state a log index. */
     EVENT_NODE_STALL = 17,   /* A step of a storage node outlasted the election timeout; the state identifies the step. */
     EVENT_SERVER_STALL = 18, /* The same for a metadata server. */
+    EVENT_GOVERNANCE = 19,   /* A lock was overridden; the subject is 8 times the ID of the client key, plus an enum governance_use. */
     EVENT_TOPICS,
 };
 
@@ -49,6 +50,9 @@ enum early_cause {
     EARLY_VERSION_LIMIT = 6,
     EARLY_CAUSES,
 };
+
+/* What the governance right was used for. These numbers are stored. */
+enum governance_use { GOVERNED_VERSION = 1, GOVERNED_RETENTION = 2, GOVERNED_HOLD = 3, GOVERNED_SNAPSHOT = 4, GOVERNED_SCHEDULE = 5 };
 
 enum event_severity { EVENT_INFO, EVENT_WARNING, EVENT_ERROR };
 

@@ -55,3 +55,5 @@ void event_client(struct meta_server *s, uint64_t session, const char *what);
 /* The server calls these when a request arrives and when it is answered. An operator's command that succeeds becomes an event. */
 void events_command(struct meta_server *s, const struct request *q);
 void events_answered(struct meta_server *s, uint64_t peer, uint64_t id, int status);
+/* Records the uses of the governance right in an applied entry. Its @request is NULL if another leader had proposed it. */
+void events_governance(struct meta_server *s, const void *request, const struct fsm_result *res);

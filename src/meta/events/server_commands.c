@@ -5,7 +5,7 @@
  * runs are not recorded.
  *
  * The text is made when the request arrives, while its key and its arguments are at hand, and becomes an event only if the request is
- * answered with success.
+ * answered with success. Only the state machine knows whether a request has overridden a lock, so those events follow from its effects.
  */
 #include <inttypes.h>
 
@@ -20,6 +20,8 @@
 #include "common/wire/replication.h"
 #include "common/wire/retention.h"
 #include "common/wire/salvage.h"
+#include "common/wire/schedule.h"
+#include "common/wire/versioning.h"
 #include "meta/events/events_int.h"
 
 #define NAME_SHOWN_MAX 100u /* bytes, so that a long argument leaves room for the rest of the text */
@@ -146,16 +148,12 @@ static char *describe_clock(struct meta_server *s, const struct clock_req *req)
     return tc_asprintf("reset the cluster time from %s to %s", format_time(server_time(s), from), format_time(req->server_time, to));
 }
 
-/* Locking files is routine, whereas changing a default and overriding a lock are worth recording. */
+/* Locking files is routine, whereas changing a default is worth recording. */
 static char *describe_retention(struct meta_server *s, const struct retention_req *req)
 {
     const char *command = req->mode ? "set the default retention of" : "remove the default retention of";
 
-    if (req->op == RETENTION_RELEASE)
-        return tc_asprintf("release the legal hold of inode %" PRIu64, req->ino);
-    if (req->op != RETENTION_BUCKET && req->op != RETENTION_WRITE_ONCE)
-        return req->bypass_governance ? tc_asprintf("override the retention of inode %" PRIu64, req->ino) : NULL;
-    return with_directory(s, command, req->ino);
+    return req->op == RETENTION_BUCKET || req->op == RETENTION_WRITE_ONCE ? with_directory(s, command, req->ino) : NULL;
 }
 
 static char *describe_lock_policy(const struct retention_policy *req)
@@ -254,5 +252,78 @@ void events_answered(struct meta_server *s, uint64_t peer, uint64_t id, int stat
         free(TAKE(c->text));
         ev->n_commands--;
         return;
+    }
+}
+
+/* ---- the governance right ---- */
+
+static char *with_path(struct meta_server *s, const char *command, uint64_t ino)
+{
+    char *path = path_quoted(s, ino, wire_str_of("")), *text = tc_asprintf("%s %s", command, path);
+
+    free(path);
+    return text;
+}
+
+/* Describes a command on @name, which lies in the directory @dir. */
+static char *with_name_in(struct meta_server *s, const char *command, struct wire_str name, uint64_t dir)
+{
+    char *first = with_name(command, name), *second = with_path(s, "in", dir), *text = tc_asprintf("%s %s", first, second);
+
+    free(first);
+    free(second);
+    return text;
+}
+
+static char *describe_governance(struct meta_server *s, const void *request, const struct fsm_effect *e)
+{
+    const struct versioning_req *drop = request;
+    const struct snapshot_req *unlock = request;
+
+    switch ((enum governance_use)e->epoch) {
+    case GOVERNED_VERSION:
+        return request ? with_name_in(s, "delete a locked version of", drop->key, drop->bucket)
+                       : tc_asprintf("delete the locked version with inode %" PRIu64, e->ino);
+    case GOVERNED_RETENTION:
+        return with_path(s, "override the retention of", e->ino);
+    case GOVERNED_HOLD:
+        return with_path(s, "release the legal hold of", e->ino);
+    case GOVERNED_SNAPSHOT:
+        return request ? with_name_in(s, "override the lock of snapshot", unlock->lock.name, e->ino)
+                       : with_path(s, "override the lock of a snapshot in", e->ino);
+    case GOVERNED_SCHEDULE:
+        return with_path(s, "weaken or remove the lock of the snapshot schedule of", e->ino);
+    }
+    return tc_strdup("override a lock");
+}
+
+/* Each key and each use has its own rate limit, so that a bulk delete hides nothing else. The log has every use. */
+static void governance_record(struct meta_server *s, const void *request, const struct fsm_effect *e)
+{
+    const struct versioning_req *drop = e->epoch == GOVERNED_VERSION ? request : NULL;
+    struct fsm_session session = {};
+    const char *client = fsm_session(s->fsm, e->session, &session) && session.client ? session.client : "unknown";
+    const struct env_sender who = {.kind = session.key == KEY_OF_SERVERS ? SENDER_SERVER : session.key ? SENDER_CLIENT : SENDER_PLAIN,
+                                   .key = session.key};
+    const uint32_t key = who.kind == SENDER_CLIENT ? (uint32_t)who.key : 0;
+    char *by = describe_sender(s, &who), *what = describe_governance(s, request, e), *from = with_name("from", wire_str_of(client));
+    char *user = drop && drop->deleter.user.n ? with_name(" for user", drop->deleter.user) : tc_strdup("");
+    char *text = tc_asprintf("command %s: %s%s, %s", by, what, user, from), *quoted = text_quote(text, strlen(text));
+
+    event_add(s, (struct event_source){EVENT_GOVERNANCE, key * 8 + (uint32_t)e->epoch}, EVENT_WARNING, "%s", text);
+    LOG_INFO("meta", "the governance right was used", "ino=%" PRIu64 " event=%s", e->ino, quoted);
+    free(quoted);
+    free(text);
+    free(user);
+    free(from);
+    free(what);
+    free(by);
+}
+
+void events_governance(struct meta_server *s, const void *request, const struct fsm_result *res)
+{
+    for (uint32_t i = 0; i < res->n_effects; i++) {
+        if (res->effects[i].kind == FSM_GOVERNED)
+            governance_record(s, request, &res->effects[i]);
     }
 }

@@ -47,6 +47,7 @@ static const struct topic {
     [EVENT_EXPIRY] = {"expiry", SUBJECT_CLUSTER, false, 200, 10},
     [EVENT_NODE_STALL] = {"stall", SUBJECT_STORAGE, false, 5, 300},
     [EVENT_SERVER_STALL] = {"stall", SUBJECT_META, true, 5, 300},
+    [EVENT_GOVERNANCE] = {"command", SUBJECT_CLUSTER, true, 10, 60},
 };
 
 struct source {

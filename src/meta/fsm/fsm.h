@@ -94,6 +94,7 @@ enum fsm_effect_kind {
     FSM_VERSION_LOST = 19,  /* ino: truncated to zero without a previous version; epoch: enum fsm_refusal */
     FSM_CREDITS_WANTED = 20, /* ino: a directory whose file quota is short only because of credits (PROTOCOL 15.5) */
     FSM_LINKS_CHANGED = 24,  /* ino: gained or lost a name in a tree in the trash, and nobody was told beforehand (PROTOCOL 14.7) */
+    FSM_GOVERNED = 25,       /* ino, session: it has used the governance right; epoch: enum governance_use */
 };
 
 /* Why no state or previous version of a file can be kept (PROTOCOL 16.5, 16.6). */

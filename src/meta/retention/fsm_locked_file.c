@@ -32,6 +32,12 @@ int locked_check_drop(const struct fsm *f, const struct inode *in, const struct 
     return retention_check_change(f, req->ctx.session, retention_of(in), (struct retention){0}, req->bypass_governance);
 }
 
+void locked_note_drop(struct fsm *f, const struct inode *in)
+{
+    if (file_is_locked(f, in))
+        retention_governed(f, GOVERNED_VERSION, in->ino);
+}
+
 /* Consumes and returns the next line of an S3 record, other than its ACL. The result is empty at the end. */
 static struct slice fixed_line(struct slice *record)
 {

@@ -152,13 +152,21 @@ static int check_date(const struct fsm *f, struct retention to)
     return to.until - MIN(to.until, CLIENT_SKEW_NS) > retention_date(f, longest_s(f, to.mode)) ? -TC_E_RANGE : 0;
 }
 
+bool retention_is_overridden(const struct fsm *f, struct retention from, struct retention to)
+{
+    return retention_is_running(f, from) && (to.mode != from.mode || to.until < from.until);
+}
+
+void retention_governed(struct fsm *f, enum governance_use use, uint64_t ino)
+{
+    effect_add(f, FSM_GOVERNED, ino, f->res->session)->epoch = use;
+}
+
 int retention_check_change(const struct fsm *f, uint64_t session, struct retention from, struct retention to, bool bypass_governance)
 {
-    bool running = retention_is_running(f, from);
-
-    if (running && to.mode == from.mode && to.until == from.until)
+    if (retention_is_running(f, from) && to.mode == from.mode && to.until == from.until)
         return 0;
-    if (running && (to.mode != from.mode || to.until < from.until)) {
+    if (retention_is_overridden(f, from, to)) {
         if (from.mode == RETAIN_COMPLIANCE || !bypass_governance)
             return -TC_E_PERM;
         if (!retention_may_govern(f, session))

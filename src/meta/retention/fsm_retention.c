@@ -105,6 +105,10 @@ static int change_file(struct fsm *f, const struct retention_req *req, struct in
         return r;
     if (root->versioning) /* If its key is too long for a version, it cannot be deleted while it is locked. */
         (void)version_adopt_file(f, root, in);
+    if (retention_is_overridden(f, retention_of(in), w.retention))
+        retention_governed(f, GOVERNED_RETENTION, in->ino);
+    if ((in->lock & RETAIN_LEGAL_HOLD) && !w.hold)
+        retention_governed(f, GOVERNED_HOLD, in->ino);
     lock_store(f, in, w.retention, w.hold);
     return 0;
 }

@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include "common/wire/events.h"
 #include "common/wire/retention.h"
 #include "meta/feature.h"
 
@@ -32,6 +33,10 @@ bool retention_may_govern(const struct fsm *f, uint64_t session);
 int retention_check_period(const struct fsm *f, uint32_t mode, uint64_t keep_s);
 /* Checks that @session may replace @from with @to. Either may be none. */
 int retention_check_change(const struct fsm *f, uint64_t session, struct retention from, struct retention to, bool bypass_governance);
+/* Whether replacing @from with @to needs the governance right, if anything allows it. */
+bool retention_is_overridden(const struct fsm *f, struct retention from, struct retention to);
+/* Call this once the entry is certain to use the governance right on @ino. The leader makes an event of it. */
+void retention_governed(struct fsm *f, enum governance_use use, uint64_t ino);
 /* The date of a retention of @keep_s that starts now. A period that was accepted once needs no further check. */
 uint64_t retention_date(const struct fsm *f, uint64_t keep_s);
 /* Call this in every entry that stores a date. */

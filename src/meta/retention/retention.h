@@ -22,6 +22,7 @@ int locked_check_unlink(const struct fsm *f, const struct inode *in);
 int locked_check_xattr(struct fsm *f, const struct inode *in, struct wire_str name, struct wire_bin value);
 /* For deleting a version. It also fails with ACCES. */
 int locked_check_drop(const struct fsm *f, const struct inode *in, const struct versioning_req *req);
+void locked_note_drop(struct fsm *f, const struct inode *in); /* That deletion is about to happen. */
 /* Call this when @in changes or is deleted after such a check. It forgets a retention that has expired or was bypassed. */
 void lock_forget(struct fsm *f, struct inode *in);
 

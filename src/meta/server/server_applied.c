@@ -145,6 +145,7 @@ static void commits_seen(struct meta_server *s, const struct fsm_result *res)
 
 void mutation_applied(struct meta_server *s, struct meta_op *op, const struct fsm_result *res)
 {
+    events_governance(s, op && op->kind != OP_INTERNAL ? op->msg : NULL, res);
     if (res->type == MSG_COMMIT)
         commits_seen(s, res);
     if (res->type == MSG_STREAM)

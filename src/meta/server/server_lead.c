@@ -330,6 +330,7 @@ static void effect(struct meta_server *s, const struct fsm_effect *e, const stru
     case FSM_MAP_CHANGED:
     case FSM_GC_ADDED:
     case FSM_PG_TABLE:
+    case FSM_GOVERNED:
         break;
     case FSM_LOCKS_ENDED:
         if (x)

@@ -43,22 +43,35 @@ int snapshot_lock_apply(struct fsm *f, const struct snapshot_req *req)
     if (mirror_snapshot_parse(lock->name, snapshot_by_user(s), &of))
         return -TC_E_BUSY;
     r = retention_check_change(f, req->ctx.session, retention_of_snapshot(s), to, lock->bypass_governance);
-    if (r == 0)
-        store(f, s, to);
-    return r;
+    if (r < 0)
+        return r;
+    if (retention_is_overridden(f, retention_of_snapshot(s), to))
+        retention_governed(f, GOVERNED_SNAPSHOT, req->ino);
+    store(f, s, to);
+    return 0;
 }
 
 /* ---- schedules ---- */
 
+static uint64_t hours_between(const struct schedule *s)
+{
+    return s->hourly ? 1 : s->daily ? 24 : s->weekly ? 7 * 24 : 28 * 24;
+}
+
 uint64_t schedule_locks(const struct schedule *s)
 {
-    const uint64_t hours = s->hourly ? 1 : s->daily ? 24 : s->weekly ? 7 * 24 : 28 * 24;
+    return s->lock ? s->lock_s / (hours_between(s) * 3600) + 1 : 0;
+}
 
-    return s->lock ? s->lock_s / (hours * 3600) + 1 : 0;
+/* Whether @to would lock snapshots for less time, less firmly or less often than @from. */
+static bool is_weaker(const struct schedule *from, const struct schedule *to)
+{
+    return from->lock && (to->lock_s < from->lock_s || (from->lock == RETAIN_COMPLIANCE && to->lock != RETAIN_COMPLIANCE) ||
+                          hours_between(to) > hours_between(from));
 }
 
 /* The lock in req->schedule is ignored, so a program that reads a schedule and sets it elsewhere locks nothing. */
-int schedule_lock_apply(const struct fsm *f, const struct snapshot_req *req, const struct schedule *old, struct schedule *s)
+int schedule_lock_apply(struct fsm *f, const struct snapshot_req *req, const struct schedule *old, struct schedule *s)
 {
     const struct snapshot_lock *lock = &req->lock;
     int r;
@@ -74,7 +87,14 @@ int schedule_lock_apply(const struct fsm *f, const struct snapshot_req *req, con
     r = lock->mode || lock->keep_s ? retention_check_period(f, lock->mode, lock->keep_s) : 0;
     s->lock = lock->mode;
     s->lock_s = lock->keep_s;
-    return r == 0 && schedule_locks(s) >= SNAPSHOTS_MAX ? -TC_E_MLINK : r;
+    if (r == 0 && schedule_locks(s) >= SNAPSHOTS_MAX)
+        r = -TC_E_MLINK;
+    if (r < 0 || !old || !is_weaker(old, s))
+        return r;
+    if (fsm_level(f) >= LEVEL_POSIX && !retention_may_govern(f, req->ctx.session))
+        return -TC_E_ACCES;
+    retention_governed(f, GOVERNED_SCHEDULE, req->ino);
+    return 0;
 }
 
 void schedule_lock_taken(struct fsm *f, const struct schedule *schedule, struct snapshot *taken)

@@ -16,9 +16,9 @@ bool snapshot_is_locked(const struct fsm *f, const struct snapshot *s);
 int snapshot_lock_apply(struct fsm *f, const struct snapshot_req *req);
 /*
  * Gives the new schedule @s the lock that @req asks for. It fails with ACCES if @old, which may be NULL, has a lock that the request does
- * not mention, and with MLINK if more snapshots would be locked at one time than a cluster can have.
+ * not mention or may not weaken, and with MLINK if more snapshots would be locked at one time than a cluster can have.
  */
-int schedule_lock_apply(const struct fsm *f, const struct snapshot_req *req, const struct schedule *old, struct schedule *s);
+int schedule_lock_apply(struct fsm *f, const struct snapshot_req *req, const struct schedule *old, struct schedule *s);
 /* Locks @taken if its schedule says so. */
 void schedule_lock_taken(struct fsm *f, const struct schedule *schedule, struct snapshot *taken);
 /* Returns the most snapshots of @s that are locked at one time. */

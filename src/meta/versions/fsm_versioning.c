@@ -370,6 +370,7 @@ static int drop(struct fsm *f, struct target *t, struct versioning_res *res)
         r = -TC_E_ISDIR;
     if (r < 0)
         return r;
+    locked_note_drop(f, v.in);
     if (adopts)
         version_adopt(f, &t->key, t->file);
     version_discard(f, t, &v);

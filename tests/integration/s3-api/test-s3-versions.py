@@ -11,7 +11,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import suite
-from cluster import Cluster, fails_with, need_fuse, read, write
+from cluster import Cluster, fails_with, need_fuse, read, wait_until, write
 from s3 import Client, Response, Rig, Signer, make_key
 from s3_settings import PUBLIC_DIR, put_setting, tagging
 from s3_versions import ID, MARKER, Item, delete_versions, list_versions, mark_deleted, on_version, set_versioning, upload
@@ -458,6 +458,26 @@ def governance(r: VersionsRig) -> None:
     assert on_version(r.a, 'GET', path, version, 'retention').xml.findtext('RetainUntilDate') == date(1)
     on_version(r.governor, 'DELETE', path, version, **BYPASS).expect(204)
     assert r.history('governed', 'f') == [None]
+    governance_events(r)
+
+
+def governance_events(r: VersionsRig) -> None:
+    """Each override is an event, but a needless bypass is none, and a bulk delete is summarized."""
+    def events(words: str) -> list[str]:
+        return [line for line in r.cluster.tercet('events').stdout.splitlines() if words in line]
+
+    r.locked('bulk')
+    r.a.put('/bulk/unlocked')
+    retain(r.governor, '/bulk/unlocked', 'GOVERNANCE', 1, **BYPASS).expect()
+    r.a.put('/bulk/unlocked')
+    on_version(r.governor, 'DELETE', '/bulk/unlocked', list_versions(r.a, 'bulk')[0].id, **BYPASS).expect(204)
+    for i in range(40):
+        r.a.put(f'/bulk/{i}', **{MODE: 'GOVERNANCE', UNTIL: date(1)})
+    delete_versions(r.governor, 'bulk', [item for item in list_versions(r.a, 'bulk') if item.key != 'unlocked'], **BYPASS)
+    wait_until('the summary', lambda: events('similar events omitted'))
+    assert len(events('in /s3/bulk')) < 20 and not events('unlocked')
+    for words in 'legal hold of /s3/governed/f', 'retention of /s3/governed/f', 'version of f in /s3/governed for user governor':
+        assert len(events(words)) == 1, (words, events('command'))
 
 
 @suite.case

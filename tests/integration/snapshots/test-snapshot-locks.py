@@ -14,6 +14,7 @@ import suite
 from callers import run_as, tercet
 from cluster import Mount, fails_with, read, wait_until, write
 from gateway import Gateway
+from keys import add as add_key
 from mirrors import MirrorCluster
 from released import FOURTH, released_build, with_programs_of
 
@@ -81,6 +82,41 @@ def schedules(c: MirrorCluster, d: str) -> None:
     assert 'no longer locks its snapshots' in c.tercet('snapshot', 'restore', d, 'scheduled').stdout
     assert set(schedule(d + '/sub')) == {'monthly', 'next'}
     print('ok: the lock of a schedule is neither copied nor rolled back')
+
+
+@suite.step
+def governance(c: MirrorCluster, d: str) -> None:
+    def mounted(name: str, *rights: str) -> Mount:
+        return c.mount(name, 'wait=120s,key=' + add_key(c, name, *rights)[0])
+
+    def events() -> list[str]:
+        return [line.partition('command with key ')[2] for line in c.tercet('events').stdout.splitlines() if 'key governor:' in line]
+
+    plain, governor = mounted('plain'), mounted('governor', '--governance')
+    os.mkdir(d + '/governed')
+    there, allowed = plain.path + '/d/governed', governor.path + '/d/governed'
+    weaker = (['off'], ['daily=1', 'lock=off'], ['daily=1', 'lock=1d', '--compliance'], ['daily=1', 'lock=2d'],
+              ['weekly=1', 'lock=2d', '--compliance'])
+    schedule(allowed, 'daily=1', 'lock=1h')
+    schedule(allowed, 'daily=2', 'lock=2h')
+    for words in weaker:
+        locked = schedule(there, 'daily=1', 'lock=2d', '--compliance')
+        refused('governance right', 'schedule', there, *words)
+        assert schedule(there) == locked
+        assert schedule(allowed, *words) != locked
+    os.mkdir(there + '/.snapshots/s')
+    tercet('snapshot', 'unlock', allowed, 's')
+    tercet('snapshot', 'lock', allowed, 's', '--keep=1d', '--bypass-governance')
+    refused('governance right', 'unlock', there, 's')
+    tercet('snapshot', 'unlock', allowed, 's')
+    wait_until('the events', lambda: any('snapshot s in /d/governed' in e for e in events()))
+    assert len(events()) == len(weaker) + 1 and all(governor.path in e for e in events()), events()
+    assert sum('snapshot schedule of /d/governed' in e for e in events()) == len(weaker)
+    schedule(allowed, 'off')
+    os.rmdir(there + '/.snapshots/s')
+    plain.umount()
+    governor.umount()
+    print('ok: the governance right')
 
 
 @suite.step
@@ -167,7 +203,7 @@ def main() -> None:
         write(d + '/file', 'precious')
         os.mkdir(d + '/.snapshots/kept')
         os.unlink(d + '/file')
-        for step in suite.chosen(commands, schedules, other_clients, *(() if sys.argv[1:] else (mirror, restore))):
+        for step in suite.chosen(commands, schedules, governance, other_clients, *(() if sys.argv[1:] else (mirror, restore))):
             step(c, d)
 
 
