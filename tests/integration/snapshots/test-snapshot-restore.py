@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """tercet snapshot restore makes a directory equal to a snapshot, can be undone, and names whatever it could not restore."""
+import ctypes
 import fcntl
 import json
 import os
@@ -370,13 +371,31 @@ def database(_, d):
     assert balances(d + '/db') == {0: 900, 1: 1100}
 
 
+@suite.case
+def closed_first(c, d):
+    """A directory that has been opened to others is closed again before a private file returns to it."""
+    in_attrib, in_create = 0x4, 0x100
+    os.chmod(d, 0o700)
+    write(d + '/secret', 'text')
+    snapshot(d)
+    os.unlink(d + '/secret')
+    os.chmod(d, 0o755)
+    libc = ctypes.CDLL(None)
+    with open(libc.inotify_init1(os.O_NONBLOCK), 'rb', buffering=0) as events:
+        assert libc.inotify_add_watch(events.fileno(), d.encode(), in_attrib | in_create) > 0
+        as_predicted(d, 's')
+        _, mask, _, name_length = struct.unpack_from('iIII', events.read(1 << 16))
+    assert mask & in_attrib and name_length == 0, mask
+    assert stat.S_IMODE(os.stat(d).st_mode) == 0o700 and read(d + '/secret') == 'text'
+
+
 def main():
     need_fuse()
     with Cluster(metas=1) as c:
         os.chmod(c.dir, 0o755)
         m = c.start().mount('m', options='allow_other')
         for case in suite.chosen(every_kind, shuffled, full_quota, no_headroom, link_into_quota, settings, incomplete, ordinary_user,
-                                 colleagues, deep, database, interrupted):
+                                 colleagues, deep, database, closed_first, interrupted):
             d = m.path + '/' + case.__name__.replace('_', '-')
             os.mkdir(d)
             case(c, d)
