@@ -73,3 +73,17 @@ QUOTA_IN_ROLLBACK = Allowance(
 SMALL_REMAINDERS = Allowance(
     what='Up to 64 KiB of a file may be in no stripe, and as much again for each file with which it shares blocks.',
     reason='So little new data stays replicated, because a stripe would cost more than it saves (PROTOCOL 23.7).')
+
+NO_HISTORY_ON_MOUNTS = Allowance(
+    what='If a key held, or had just lost, a file that never became a version, a restore to that time may yield another of its contents.',
+    reason='A mount creates no history of its own (PROTOCOL 20.4), so only the trash and snapshots know about such a file, and the '
+           'restore takes the nearest state that they have.')
+
+CLOCK_ESTIMATES = Allowance(
+    what='The times to which the test restores a bucket are at least 60 ms after one change, and 100 ms before the next.',
+    reason='A version is dated by the client\'s estimate of the cluster time, which it learns from keepalives (PROTOCOL 9.1).')
+
+WITHHELD_FROM_GRANTS = Allowance(
+    what='After a restore, a bucket\'s ACL and policy may leave out any object that is not a new upload, until they are put again.',
+    reason='A grant does not cover an object that was absent when it was put, because the restore would then publish it '
+           '(docs/internals/DISK_FORMAT.md, "Restoring S3 objects").')

@@ -4,7 +4,7 @@ import os
 import stat
 
 from model import DIRECTORY, FILE, S3_OBJECT_ACLS, SNAPSHOTS, SYMLINK
-from run import Failure, expect
+from verdict import Failure, expect
 
 KIND_OF = {stat.S_IFREG: FILE, stat.S_IFDIR: DIRECTORY, stat.S_IFLNK: SYMLINK}
 

@@ -3,6 +3,7 @@
 import posixpath
 import random
 
+from bucket import COMPLIANCE, GOVERNANCE, PRIVATE, PUBLIC
 from model import DIRECTORY, FILE, SNAPSHOTS, SYMLINK, USERS, join
 from rig import MIB
 from run import KINDS
@@ -11,6 +12,8 @@ BLOCK = 4096
 LARGEST = 4 * MIB
 SLOTS = range(4)
 ESSENTIAL = ('data', 'names', 'checks')
+# These features act in the bucket of the feature `versions`, and share its emphasis.
+IN_THE_BUCKET = ('bucket-rollback', 'lifecycle', 'object-lock', 'other-routes', 'recovery', 'roles', 'sharing', 'tree-recovery')
 READERS = ('read_held', 'copy_held', 'use_mapping')
 FAULTS = ['kill-daemon'] * 3 + ['upgrade-daemon'] * 2 + ['kill-leader', 'kill-storage-1', 'kill-storage-2', 'kill-storage-3']
 
@@ -26,6 +29,7 @@ def generate(run, seed, count, only=(), without=()):
     if only:
         emphasis = {feature: int(feature in only) for feature in emphasis}
     emphasis |= dict.fromkeys(without, 0) | dict.fromkeys(ESSENTIAL, 1)
+    emphasis |= {feature: min(emphasis[feature], 1) * emphasis['versions'] for feature in IN_THE_BUCKET}
     most_files, large = profile.choice([2, 4, 8]), profile.choice([0.1, 0.3, 0.6])
     for attempt in range(count * 20):
         if len(run.steps) >= count:
@@ -40,11 +44,14 @@ def generate(run, seed, count, only=(), without=()):
         if run.model.paths(FILE) and not run.counts['(ENOSPC)']:
             kinds.pop('free_disk', None)
         name = draw.random.choices(list(kinds), list(kinds.values()))[0]
+        if KINDS[name].feature in ('versions', *IN_THE_BUCKET) and not run.shelf:
+            name = 'make_bucket'
         draws = sorted(KINDS[name].draws.items(), key=lambda item: item[1] == 'owner')      # It depends on the path.
         yield {'do': name} | {argument: draw.argument(how) for argument, how in draws}
     yield from ({'do': 'free_disk'}, {'do': 'revive'}, {'do': 'check_all', 'mount': 'A'}, {'do': 'remount', 'mount': 'B'},
                 {'do': 'check_all', 'mount': 'B'}, {'do': 'check_usage', 'mount': 'B'}, {'do': 'check_quota_list'},
-                {'do': 'check_trash', 'mount': 'B'}, {'do': 'check_stripes'}, {'do': 'restore_everything', 'mount': 'A'})
+                {'do': 'check_trash', 'mount': 'B'}, {'do': 'check_stripes'}, {'do': 'check_bucket'},
+                {'do': 'restore_everything', 'mount': 'A'})
 
 
 class Draw:
@@ -83,7 +90,25 @@ class Draw:
         return self.random.choice(FAULTS)
 
     def maybe_fault(self):
-        return self.fault() if self.emphasis['faults'] and self.random.random() < 0.4 else None
+        return self.sometimes('faults', 0.4, FAULTS)
+
+    def sometimes(self, feature, chance, choices, otherwise=None):
+        return self.random.choice(choices) if self.emphasis[feature] and self.random.random() < chance else otherwise
+
+    def maybe_public(self):
+        return self.sometimes('sharing', 0.6, [True], False)
+
+    def maybe_acl(self):
+        return self.sometimes('sharing', 0.25, [PUBLIC, PRIVATE])
+
+    def maybe_retention(self):
+        return self.sometimes('object-lock', 0.5, [GOVERNANCE, GOVERNANCE, COMPLIANCE])
+
+    def maybe_lock(self):
+        return self.sometimes('object-lock', 0.25, [GOVERNANCE, COMPLIANCE, 'hold'])
+
+    def tight(self):
+        return self.sometimes('quotas', 0.08, [True], False)
 
     def file(self):
         """Files that are open are preferred, because that is where caches can be wrong."""

@@ -9,7 +9,12 @@ endif
 
 together = find_program('together.py')
 cases = []
-foreach name : ['classes', 'eviction', 'full-disk', 'killed-while-reading', 'locked-files', 'mapped-store', 'moved-directory', 'moved-journal', 'node-down', 'past-the-end', 'recursive', 'refused-attributes', 'refused-tree-restore', 'refused-write', 'replace-after-restart', 'replicas', 'stale-size', 'takeover', 'trashed-links', 'versions']
+foreach name : [
+  'classes', 'eviction', 'expired-version', 'full-disk', 'killed-while-reading', 'locked-bucket', 'locked-files', 'mapped-store',
+  'moved-directory', 'moved-journal', 'node-down', 'past-the-end', 'private-directory', 'recursive', 'refused-attributes',
+  'refused-tree-restore', 'refused-write', 'replace-after-restart', 'replicas', 'stale-size', 'takeover',
+  'trashed-links', 'versions',
+]
   cases += files('cases' / name + '.steps')
 endforeach
 foreach run : [

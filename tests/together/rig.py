@@ -77,10 +77,11 @@ class Rig(Cluster):
         """Mount A uses the servers' key. Mount B and the gateway have client keys of their own."""
         launch(self.start)
         self.servers = list(self.daemons)
-        os.rename('%s/%s.key' % (self.dir, self.new_key()), self.dir + '/gateway.key')
+        os.rename('%s/%s.key' % (self.dir, self.new_key('--governance')), self.dir + '/gateway.key')
         self.s3_key = launch(make_key, self, 'together', '--role=write')
         self.gateway = S3Gateway(self, '--s3-public-dir=/')
-        self.start_gateway()
+        self.gateways = [self.gateway]
+        self.start_gateway(self.gateway)
         self.key_of_b = self.new_key()
         self.clients['A'] = self.mount_with('A')
         self.clients['B'] = self.mount_with('B', self.key_of_b)
@@ -133,9 +134,16 @@ class Rig(Cluster):
         """A new client, whose connection cannot be one to a gateway that has been killed."""
         return Client(self.gateway, self.s3_key)
 
-    def start_gateway(self):
-        launch(self.gateway.start)
-        wait_until('the gateway is healthy', lambda: self.http('GET', '/health')[0] == 200, PATIENCE)
+    def start_gateway(self, gateway):
+        launch(gateway.start)
+        wait_until('the gateway is healthy', lambda: gateway.ask('GET', '/health') == 200, PATIENCE)
+
+    def replace_second_gateway(self, *options):
+        for old in self.gateways[1:]:
+            self.daemons.pop(old.name).kill()
+        self.gateways[1:] = [S3Gateway(self, *options)]
+        self.start_gateway(self.gateways[1])
+        return self.gateways[1]
 
     def new_key(self, *options):
         def add():

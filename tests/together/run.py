@@ -18,6 +18,7 @@ import allowances
 from model import DIRECTORY, FILE, ROOT, USERS, Deleted, Model, Node, join
 from rig import AMPLE, PATIENCE, timed_out
 from system import acting_as
+from verdict import Failure, NotApplicable, Refused, expect, require
 
 HANG = 2 * PATIENCE     # seconds after which a step counts as hung
 BLOCKED = 3     # seconds after which a step is taken to be waiting for a storage node
@@ -37,32 +38,6 @@ def step(feature, weight, disk=('free',), **draws):
 
 
 ALWAYS = ('free', 'full')
-
-
-class Failure(Exception):
-    """The product and the model disagree. The shrinker treats failures with the same @symptom as the same failure."""
-
-    def __init__(self, symptom, detail):
-        super().__init__('%s: %s' % (symptom, detail))
-        self.symptom = symptom
-
-
-class NotApplicable(Exception):
-    """The step makes no sense in the current state and did nothing. This is what makes any subset of the steps replayable."""
-
-
-class Refused(Exception):
-    """The product refused a call, and the model agrees. The step ends here."""
-
-
-def require(condition):
-    if not condition:
-        raise NotApplicable()
-
-
-def expect(condition, symptom, detail):
-    if not condition:
-        raise Failure(symptom, detail)
 
 
 def payload(seed, size):
@@ -101,7 +76,7 @@ class Run:
         self.started = self.hung = None
         self.wrote_on_full_disk = False     # such a write is in progress, or has failed
         self.mirrored = {}          # for each mount whose mirror has run, whether the copy is complete
-        self.histories = {}         # see steps_versions.py
+        self.shelf = None           # the versioned bucket, once a step has created it
         self.top = 'run%d' % next(rig.numbers)
 
     def at(self, mount, path):
@@ -293,3 +268,5 @@ class Run:
                                    if self.is_open(node) and node not in live}
         for entry in self.model.all_deleted() if nearly_full else ():     # The trash gives way when space is short.
             entry.required, entry.one_of = False, ()
+        if nearly_full and self.shelf:
+            self.shelf.bucket.in_trash.clear()

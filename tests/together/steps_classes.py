@@ -10,8 +10,9 @@ from compare import same_filesystem
 from fragments import BLOCK, UNSTRIPED_BLOCKS, fragment_files, read_stripes, replica_bytes
 from model import DIRECTORY, FILE, ROOT
 from rig import AMPLE, PATIENCE
-from run import expect, require, step
+from run import step
 from system import launch
+from verdict import expect, require
 
 NAMES = ['archive', 'bulk']
 

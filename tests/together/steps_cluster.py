@@ -7,9 +7,10 @@ from cluster import wait_until
 from compare import same_filesystem, same_node
 from model import ROOT, SNAPSHOTS
 from rig import PATIENCE
-from run import ALWAYS, Failure, Refused, expect, require, step
+from run import ALWAYS, step
 from steps_handles import read_held, release
 from system import launch
+from verdict import Failure, Refused, expect, require
 
 
 @step('checks', 3, ALWAYS, path='any_source')
@@ -78,16 +79,17 @@ def restart(run, how):
     rig.revive()
     mounts = list(rig.clients) if how == 'stop everything' else []
     servers = [] if how == 'kill gateway' else [rig.daemons[name] for name in rig.servers]
+    gateways = [] if how == 'kill servers' else rig.gateways
     for mount in mounts:
         unmount(run, mount)
-    if how != 'kill servers':
-        rig.gateway.kill()
+    for gateway in gateways:
+        gateway.kill()
     for server in servers:
         server.stop(PATIENCE) if how == 'stop everything' else server.kill()
     for server in servers:
         launch(server.start)
-    if how != 'kill servers':
-        rig.start_gateway()
+    for gateway in gateways:
+        rig.start_gateway(gateway)
     for mount in mounts:
         launch(rig.clients[mount].mount, PATIENCE)
 

@@ -10,8 +10,9 @@ from compare import read_file, same_content
 from generate import LARGEST
 from model import FILE, READ, WRITE
 from rig import PATIENCE
-from run import ALWAYS, Refused, expect, payload, require, step
+from run import ALWAYS, payload, step
 from system import KEEP_SIZE, PUNCH_HOLE, ZERO_RANGE, closing
+from verdict import Refused, expect, require
 
 
 def open_existing(run, mount, user, path, flags):

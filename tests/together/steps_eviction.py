@@ -12,8 +12,9 @@ from generate import BLOCK
 from model import FILE
 from mount_message import BUSY, CLAIM, RELEASE, SHARE, change_owner
 from rig import PATIENCE
-from run import expect, payload, require, step
+from run import payload, step
 from system import KEEP_SIZE, PUNCH_HOLE, closing, fallocate, launch
+from verdict import expect, require
 
 
 def evict(run, client):

@@ -12,9 +12,10 @@ import struct
 from compare import same_bytes, same_content
 from generate import BLOCK
 from model import FILE, Deleted
-from run import ALWAYS, Handle, expect, payload, require, step
+from run import ALWAYS, Handle, payload, step
 from steps_data import copy_range, open_existing, open_or_create, until_size_is_known, write_all
 from system import closing
+from verdict import expect, require
 
 WHOLE_FILE = 'flock'    # in place of the number of a byte that is locked with fcntl
 

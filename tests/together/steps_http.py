@@ -6,8 +6,9 @@ import stat
 
 from compare import same_content, same_node
 from model import DIRECTORY, FILE, SYMLINK, Node
-from run import ALWAYS, Refused, expect, payload, require, step
+from run import ALWAYS, payload, step
 from steps_names import move_errors, unrelated
+from verdict import Refused, expect, require
 
 INSUFFICIENT_STORAGE = 507
 

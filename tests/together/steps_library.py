@@ -7,8 +7,9 @@ from compare import same_content
 from generate import LARGEST
 from library import NOFOLLOW
 from model import DIRECTORY, FILE, READ, SYMLINK, WRITE, join
-from run import ALWAYS, expect, payload, require, step
+from run import ALWAYS, payload, step
 from steps_names import MOST_DIRECTORIES, move_errors, unrelated
+from verdict import expect, require
 
 
 @step('library', 3, ALWAYS, path='source')

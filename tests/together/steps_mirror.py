@@ -7,7 +7,8 @@ import tempfile
 
 from compare import read_xattrs, same_tree
 from model import ROOT, join
-from run import expect, require, step
+from run import step
+from verdict import expect, require
 
 
 def same_copy(top, tree):

@@ -9,7 +9,8 @@ import subprocess
 import allowances
 import system
 from model import DIRECTORY, FILE, READ, ROOT, SYMLINK, USERS, WRITE, usage_of
-from run import ALWAYS, expect, payload, require, step
+from run import ALWAYS, payload, step
+from verdict import expect, require
 
 MOST_DIRECTORIES = 7
 

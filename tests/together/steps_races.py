@@ -18,9 +18,10 @@ from compare import read_file, same_bytes
 from generate import BLOCK, LARGEST
 from linearizability import Call, describe, linearizable
 from model import FILE, SNAPSHOTS, join
-from run import expect, payload, require, step
+from run import payload, step
 from steps_handles import set_lock
 from system import closing
+from verdict import expect, require
 
 CLIENTS = 'A', 'B', 'gateway'
 CALLS = 8           # by each client in one race

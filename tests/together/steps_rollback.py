@@ -9,10 +9,11 @@ import subprocess
 import allowances
 from compare import KIND_OF, read_xattrs, same_tree
 from model import DIRECTORY, FILE, MOST_NODES, ROOT, SNAPSHOTS, Charge, Deleted, Node, join, usage_of
-from run import Refused, expect, require, step
+from run import step
 from steps_snapshots import DEEPEST_COPY, may_manage, split
 from steps_space import check_quota_list
 from system import acting_as
+from verdict import Refused, expect, require
 
 SPARE_SUFFIX = '.before-restore'   # of an entry that has to make way before it can be deleted
 

@@ -8,8 +8,9 @@ from urllib.parse import quote
 
 from compare import same_content, same_node
 from model import DIRECTORY, FILE, S3_OBJECT_ACLS, S3_TAGS, SNAPSHOTS, Node, join
-from run import ALWAYS, Refused, expect, payload, require, step
+from run import ALWAYS, payload, step
 from s3 import SIGNED_CHUNKS, UNSIGNED_TRAILER
+from verdict import Refused, expect, require
 
 RECORD = 'user.tercet.s3'
 

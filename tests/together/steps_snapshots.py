@@ -4,7 +4,8 @@ import os
 
 from compare import same_tree
 from model import DIRECTORY, FILE, MOST_NODES, SNAPSHOTS, join, usage_of
-from run import Refused, expect, require, step
+from run import step
+from verdict import Refused, expect, require
 
 MOST_SNAPSHOTS = 4
 DEEPEST_COPY, DEEPEST_CLONE = 8, 16

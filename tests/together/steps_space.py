@@ -14,8 +14,9 @@ from compare import same_filesystem
 from generate import BLOCK
 from model import DIRECTORY, FILE, Quota, Usage, join, overlay
 from rig import MIB, PATIENCE
-from run import Failure, Refused, expect, payload, require, step
+from run import payload, step
 from system import closing
+from verdict import Failure, Refused, expect, require
 
 TERCET_IOC_SYNC = ord('t') << 8 | 0xc0
 

@@ -12,7 +12,8 @@ import allowances
 from compare import KIND_OF, read_file, read_xattrs, same_tree
 from model import DIRECTORY, FILE, MOST_NODES, READ, ROOT, SEARCH, WRITE, Deleted, join
 from rig import PATIENCE
-from run import ALWAYS, SURELY_KEPT, Failure, Refused, expect, require, step
+from run import ALWAYS, SURELY_KEPT, step
+from verdict import Failure, Refused, expect, require
 
 
 def entries_of(directories, name):

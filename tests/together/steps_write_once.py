@@ -8,8 +8,9 @@ from cluster import may_fail_with
 from compare import read_file
 from file_changes import CHANGES
 from model import FILE
-from run import ALWAYS, Run, expect, require, step
+from run import ALWAYS, Run, step
 from system import closing
+from verdict import expect, require
 
 NAMES = ['x', 'y']
 LIFTED_BY = {'file': ['remove', '--bypass-governance'], 'hold': ['release']}

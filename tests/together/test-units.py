@@ -6,9 +6,11 @@ import re
 import unittest
 
 import allowances
+from bucket import ANONYMOUS, COMPLIANCE, DAY, Access, Bucket, Change, Retention, Sighting, Version
 from linearizability import Call, linearizable
 from model import DIRECTORY, FILE, READ, ROOT, USERS, WRITE, Deleted, Model, Node, Quota, Usage
 from shrink import related, shrink
+from verdict import Failure
 
 ANN, BOB, EVE = USERS['ann'], USERS['bob'], USERS['eve']
 
@@ -104,6 +106,62 @@ class ModelTest(unittest.TestCase):
             self.assertTrue(self.file.admits(content), content)
         for content in (b'hell', b'Hello', b'hel\0\0', b'helLO!!\0'):
             self.assertFalse(self.file.admits(content), content)
+
+
+class BucketTest(unittest.TestCase):
+    """The key d/b has one version, in a private directory of a public bucket."""
+    CLOSED, OPEN, EVERYBODY = Access(1, 0o700), Access(2, 0o755), {'ann', 'bob', 'eve', ANONYMOUS}
+
+    def setUp(self):
+        self.bucket = Bucket()
+        self.bucket.grant('acl', True)
+        self.show(Change(histories={'d/b': [[b'one']]}, kept=True), [('1', b'one')])
+        self.bucket.remember(1)
+
+    def show(self, change, versions, directory=CLOSED, mode=0o644, readers=frozenset()):
+        present = {'d/b': Sighting('d/b', (directory,), Access(9, mode), self.bucket.grants, readers)} if versions[0][1] else {}
+        self.bucket.update(change, {'d/b': [Version(*one) for one in versions]}, {'d': directory} if present else {}, present, 0)
+
+    def fails(self, symptom, function, *args, **options):
+        with self.assertRaises(Failure) as caught:
+            function(*args, **options)
+        self.assertEqual(caught.exception.symptom, symptom)
+
+    def test_an_empty_change_admits_nothing(self):
+        self.fails('changed', self.show, Change(symptom='changed'), [('2', None), ('1', b'one')])
+        self.fails('changed', self.show, Change(symptom='changed'), [('1', b'one')], mode=0o600)
+        self.fails('a version has changed', self.show, Change(), [('1', b'two')])
+        self.fails('wrong lock', self.show, Change(), [('1', b'one', None, True)])
+
+    def test_no_step_loses_a_version(self):
+        self.fails('a version has disappeared', self.show, Change(anywhere=True), [('2', b'two')])
+
+    def test_a_new_version_needs_the_default_retention(self):
+        self.bucket.default, change = COMPLIANCE, Change(keys=['d/b'], kept=True)
+        for lock in None, Retention(COMPLIANCE, DAY - 60):
+            self.fails('a new version lacks the default retention', self.show, change, [('2', b'two', lock), ('1', b'one')])
+        self.show(change, [('2', b'two', Retention(COMPLIANCE, DAY)), ('1', b'one')])
+
+    def test_a_restore_into_a_new_directory_must_stay_private(self):
+        self.show(Change(keys=['d/b']), [('2', None), ('1', b'one')])
+        change, versions = Change(keys=['d/b'], restores=True), [('3', b'one'), ('2', None), ('1', b'one')]
+        self.fails('a restore made content readable by more people', self.show, change, versions, self.OPEN, readers=self.EVERYBODY)
+        self.show(change, versions, self.OPEN, 0o600)
+
+    def test_opening_a_directory_applies_to_what_returns_there(self):
+        self.show(Change(keys=['d/b']), [('2', None), ('1', b'one')])
+        self.show(Change(keys=['d/b'], restores=True), [('3', b'one'), ('2', None), ('1', b'one')], Access(1, 0o755),
+                  readers=self.EVERYBODY)
+
+    def test_a_restore_yields_what_the_key_held(self):
+        self.bucket.check_restored('d/b', self.bucket.moments[0])
+        self.show(Change(keys=['d/b'], kept=True), [('2', b'two'), ('1', b'one')])
+        self.fails('a restore did not yield what the key held then', self.bucket.check_restored, 'd/b', self.bucket.moments[0])
+
+    def test_posix_acl(self):
+        access = Access(1, 0o644, users=((ANN.uid, 0), (BOB.uid, 6)), group=0, gid=EVE.gid)
+        self.assertEqual([access.grants(user, READ) for user in (ANN, BOB, EVE)], [False, True, False])
+        self.assertFalse(access.grants(BOB, WRITE))
 
 
 class LinearizabilityTest(unittest.TestCase):

@@ -23,8 +23,8 @@ from rig import AMPLE, MIB, Rig  # noqa: E402
 from run import KINDS, Run  # noqa: E402
 from shrink import related, shrink  # noqa: E402
 
-for module in ('classes cluster data eviction handles http library mirror names races rollback s3 snapshots space trash versions '
-               'write_once').split():
+for module in ('access classes cluster data eviction handles http library mirror names races recovery rollback s3 snapshots space trash '
+               'versions write_once').split():
     importlib.import_module('steps_' + module)
 
 
