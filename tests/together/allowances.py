@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Every place where the test accepts less than a local filesystem would give, or avoids a situation, with the reason.
 
-An allowance belongs here only if the kernel leaves no other way, or if it follows from a deliberate design rule. Anything else is a
+An allowance belongs here only if the kernel leaves no other way, or if it follows from a rule of the protocol. Anything else is a
 fault of the product. The code that grants one asks it, as in `if allowances.NAME.covers(condition)`, and a run prints how often each
 was used.
 """
@@ -87,3 +87,37 @@ WITHHELD_FROM_GRANTS = Allowance(
     what='After a restore, a bucket\'s ACL and policy may leave out any object that is not a new upload, until they are put again.',
     reason='A grant does not cover an object that was absent when it was put, because the restore would then publish it '
            '(docs/internals/DISK_FORMAT.md, "Restoring S3 objects").')
+
+SHORT_LIVED = Allowance(
+    what='The trash need not keep an empty file, or content that was rewritten, if that has existed for less than two seconds.',
+    reason='Lock files and files that are rewritten in a loop would otherwise fill it (PROTOCOL 14.1, 16.6).')
+
+TRASH_GIVES_WAY = Allowance(
+    what='While the disk is nearly full, the trash may drop any entry, and a truncate need not leave a version.',
+    reason='Users need the space more than the trash does (PROTOCOL 14.5, 16.6).')
+
+UNCOMMITTED = Allowance(
+    what='Usage, and the sizes in a listing of the trash, may lag. The test asks again, and they have to become exact without any help.',
+    reason='They come from the state machine, which knows neither the size of a file under a write lease nor the operations under a '
+           'delegation until the client commits them (PROTOCOL 11, 14.3).')
+
+BACKGROUND_MIGRATION = Allowance(
+    what='At the end of a seed, the test reads the nodes\' disks repeatedly, until all blocks are in stripes and the replicas are stubs.',
+    reason='Encoders work in rounds in the background, and a stripe is stored before its replicas give up their bytes (PROTOCOL 23.7).')
+
+UNCLEAN_FILE = Allowance(
+    what='After a fault, locking a file that is being written may fail with "try again later".',
+    reason='An unclean file cannot be locked, because reading it would take the write lease (PROTOCOL 21.1).')
+
+DEEP_CLONES = Allowance(
+    what='A clone may be refused if the data has been shared through 16 copies.',
+    reason='That bounds the cost of a read (PROTOCOL 16.5).')
+
+SLOW_ETAG = Allowance(
+    what='A GetObject that has taken ten seconds may return an ETag that is not the MD5 of the upload.',
+    reason='The gateway waits only that long for the comparison that confirms the ETag of a copied file (docs/reference/s3.md).')
+
+CRASH_LOOP = Allowance(
+    what='Before every fourth time that it kills the daemon of a mount, the test lets that daemon run for 0.15 seconds.',
+    reason='The supervisor gives up on a daemon that keeps dying at its start, so that programs get an error instead of waiting '
+           'forever (docs/internals/FUSE.md 7.1).')

@@ -257,15 +257,15 @@ class Model:
         here = self.quotas(path)
         return any(there - here and here - there for there in map(self.quotas, self.names_of(node)))
 
-    def missing_from_trash(self, directory, listed):
+    def missing_from_trash(self, directory, listed, sizes=True):
         """The first entry that @directory's trash had to keep and that is not in @listed, a list of (name, kind, size), oldest first.
 
-        Each name's versions have to be listed in the order of their deletion. A size of None matches any size.
+        Each name's versions have to be listed in the order of their deletion. Without @sizes, any size matches.
         """
         for name in {entry.name for entry in directory.trash}:
             versions = (item for item in listed if item[0] == name)
             for entry in directory.trash:
-                size = len(entry.node.data) if entry.node.kind == FILE and entry.settled() else None
+                size = len(entry.node.data) if sizes and entry.node.kind == FILE and entry.settled() else None
                 if entry.name == name and entry.required and not any(kind == entry.node.kind and size in (None, listed_size)
                                                                      for _, kind, listed_size in versions):
                     return entry

@@ -14,12 +14,14 @@ import subprocess
 import threading
 import time
 
+import allowances
 import keys
 import library
 from cluster import Cluster, Daemon, Mount, program, read, wait_until, write
 from model import ROOT
 from s3 import Client, S3Gateway, make_key
 from system import force_unmount, launch
+from verdict import expect
 
 MIB = 1 << 20
 # Seconds to wait for something that must happen. Only a failing test waits that long, so lower it to study a hang.
@@ -31,12 +33,6 @@ KILLS_IN_A_ROW = 4      # The supervisor aborts a mount whose daemon dies more t
 HEALTHY_AFTER = 0.15    # which takes 0.1 seconds.
 
 
-def timed_out(result):
-    """Commands that talk to the leader give up after seconds, which an overloaded machine can exceed."""
-    return result.returncode != 0 and bool(re.search('did not answer|did not respond|no (metadata )?leader|deadline (passed|exceeded)',
-                                                     result.stdout + (result.stderr or '')))
-
-
 class Rig(Cluster):
     def __init__(self):
         super().__init__()
@@ -46,6 +42,7 @@ class Rig(Cluster):
         self.down = set()       # the servers that were killed on purpose
         self.pending = None     # the timer of a fault that has been scheduled
         self.upgrade = None
+        self.disturbed = False  # A daemon has been killed or replaced.
         self.kills = collections.Counter()  # of daemons, by mount
         self.reviving = threading.Lock()    # The watchdog of a run starts servers too.
         self.redundant = True   # All data is known to have three replicas.
@@ -146,15 +143,11 @@ class Rig(Cluster):
         return self.gateways[1]
 
     def new_key(self, *options):
-        def add():
-            name = 'client%d' % next(self.numbers)
-            result = self.tercet_as(ROOT, 'key', 'add', name, *options, stderr=subprocess.PIPE)
-            if timed_out(result):
-                return None
-            assert result.returncode == 0, result.stderr
-            keys.key_file(self, name, result.stdout)
-            return name
-        return wait_until('a new key', add, PATIENCE)
+        name = 'client%d' % next(self.numbers)
+        result = self.tercet_as(ROOT, 'key', 'add', name, *options, stderr=subprocess.PIPE)
+        expect(result.returncode == 0, 'tercet key failed', result.stderr)
+        keys.key_file(self, name, result.stdout)
+        return name
 
     def new_mount(self, name, key=None, wait=False):
         """Unless it has to @wait for the cluster, a client mounts after a few seconds without knowing what its key may do."""
@@ -170,12 +163,13 @@ class Rig(Cluster):
     def inject(self, fault, mount, delay_ms):
         """Schedule a fault, which hits whatever the test does @delay_ms later. A majority of each kind of server stays up."""
         self.settle()
+        self.disturbed = True
         if fault in ('kill-daemon', 'upgrade-daemon'):
             client = self.clients[mount]
             os.statvfs(client.path)     # returns when the previous takeover is complete
             if fault == 'kill-daemon':
                 self.kills[mount] += 1
-                if self.kills[mount] % KILLS_IN_A_ROW == 0:
+                if allowances.CRASH_LOOP.covers(self.kills[mount] % KILLS_IN_A_ROW == 0):
                     time.sleep(HEALTHY_AFTER)
                     os.statvfs(client.path)     # returns when the daemon's timers have had their turn
                 action, args = os.kill, (wait_until('the mount has a daemon', client.served_by, PATIENCE), signal.SIGKILL)
@@ -209,11 +203,16 @@ class Rig(Cluster):
                 launch(self.daemons[name].start)
                 self.down.remove(name)
 
-    def set_replicas(self, *args):
-        """The leader refuses until it has heard from the servers that were just started."""
+    def revive_storage(self):
+        """Changes of the replication factor and of classes need the leader to have heard from every storage node."""
         self.revive('storage')
+        self.wait_for_nodes('all storage nodes are up', lambda node: node['state'] == 'up')
+
+    def set_replicas(self, *args):
+        self.revive_storage()
         self.redundant = False
-        wait_until('tercet replicas succeeds', lambda: self.tercet_as(ROOT, 'replicas', '--yes', *args).returncode == 0, PATIENCE)
+        result = self.tercet_as(ROOT, 'replicas', '--yes', *args)
+        expect(result.returncode == 0, 'tercet replicas failed', result.stdout)
 
     def restore_redundancy(self):
         if not self.redundant:
@@ -270,8 +269,11 @@ class Rig(Cluster):
 
     def wait_for_storage(self, what, condition):
         """Wait until the leader has heard from every running storage node that its free space meets @condition."""
+        self.wait_for_nodes(what, lambda node: condition(node['free']))
+
+    def wait_for_nodes(self, what, condition):
         def reported():
             status = launch(self.status)
             nodes = next((member['status']['stores'] for member in status['members'] if member['id'] == status['leader']), [])
-            return nodes and all(condition(node['free']) for node in nodes if 'storage-%d' % node['node'] not in self.down)
+            return nodes and all(condition(node) for node in nodes if 'storage-%d' % node['node'] not in self.down)
         wait_until(what, reported, PATIENCE, 0.2)

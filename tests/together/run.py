@@ -16,7 +16,7 @@ import traceback
 
 import allowances
 from model import DIRECTORY, FILE, ROOT, USERS, Deleted, Model, Node, join
-from rig import AMPLE, PATIENCE, timed_out
+from rig import AMPLE, PATIENCE
 from system import acting_as
 from verdict import Failure, NotApplicable, Refused, expect, require
 
@@ -42,6 +42,19 @@ ALWAYS = ('free', 'full')
 
 def payload(seed, size):
     return random.Random(seed).randbytes(size)
+
+
+def eventually(check, may_lag):
+    """check() has to pass at once, unless the allowance may_lag() says otherwise. Then it has to pass in time, without any help."""
+    deadline, allowed = time.monotonic() + PATIENCE, False
+    while True:
+        try:
+            return check()
+        except Failure:
+            allowed = allowed or may_lag()
+            if not allowed or time.monotonic() > deadline:
+                raise
+            time.sleep(0.3)
 
 
 @dataclasses.dataclass(eq=False)
@@ -118,10 +131,6 @@ class Run:
     def tercet(self, *args, user=ROOT, may_say=()):
         """Run a command. It may fail only with one of the messages in @may_say."""
         result = self.rig.tercet_as(user, *args)
-        while args[0] in ('key', 'quota', 'usage') and timed_out(result) and time.monotonic() - self.started < PATIENCE:
-            result = self.rig.tercet_as(user, *args)    # These can safely be repeated.
-            if args[:2] == ('quota', 'remove') and 'has no quota' in result.stdout:
-                return result.stdout
         for words in may_say if result.returncode else ():
             if words in result.stdout.lower():
                 raise Refused(words)
@@ -145,7 +154,7 @@ class Run:
         for below, node in reversed(list(self.model.find(path).walk(path))):
             old_enough = self.started - self.first_seen.get(node, self.started) > SURELY_KEPT
             last_name = len(self.model.names_of(node)) == 1
-            required = whole or old_enough or node.kind != FILE or bool(node.data)
+            required = not allowances.SHORT_LIVED.covers(not (whole or old_enough or node.kind != FILE or node.data))
             self.model.parent(below).trash.append(Deleted(posixpath.basename(below), node, required, len(self.steps), whole=whole))
             if last_name and self.is_open(node):
                 self.model.charge(below)
@@ -156,7 +165,8 @@ class Run:
         rewritten = self.started - self.truncated.get(node, -math.inf) < SURELY_KEPT
         if size == 0 and (node.data or any_content):
             names = self.model.names_of(node)
-            required = bool(node.data) and not rewritten and not self.nearly_full
+            required = (bool(node.data) and not allowances.SHORT_LIVED.covers(rewritten)
+                        and not allowances.TRASH_GIVES_WAY.covers(self.nearly_full))
             pairs = tuple((self.model.parent(path), Deleted(posixpath.basename(path), node.copy(), required, len(self.steps), any_content))
                           for path in names)
             for directory, entry in pairs:
@@ -266,7 +276,8 @@ class Run:
         self.nearly_full = nearly_full
         self.model.deleted_open = {node: charge for node, charge in self.model.deleted_open.items()
                                    if self.is_open(node) and node not in live}
-        for entry in self.model.all_deleted() if nearly_full else ():     # The trash gives way when space is short.
-            entry.required, entry.one_of = False, ()
-        if nearly_full and self.shelf:
-            self.shelf.bucket.in_trash.clear()
+        if allowances.TRASH_GIVES_WAY.covers(nearly_full):
+            for entry in self.model.all_deleted():
+                entry.required, entry.one_of = False, ()
+            if self.shelf:
+                self.shelf.bucket.in_trash.clear()

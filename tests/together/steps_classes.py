@@ -2,38 +2,17 @@
 """Steps for storage classes. Clients must not notice them, and the fragment files must decode to what the model has."""
 import collections
 import os
-import subprocess
 
 import allowances
-from cluster import wait_until
 from compare import same_filesystem
 from fragments import BLOCK, UNSTRIPED_BLOCKS, fragment_files, read_stripes, replica_bytes
-from model import DIRECTORY, FILE, ROOT
-from rig import AMPLE, PATIENCE
-from run import step
+from model import DIRECTORY, FILE
+from rig import AMPLE
+from run import eventually, step
 from system import launch
 from verdict import expect, require
 
 NAMES = ['archive', 'bulk']
-
-
-def change(rig, *args):
-    """The leader refuses until it has heard from the servers that were just started. An attempt that timed out may have added the class."""
-    output = ''
-
-    def accepted():
-        nonlocal output
-        try:
-            result = rig.tercet_as(ROOT, 'class', *args)
-        except subprocess.TimeoutExpired as hung:
-            output = 'It did not exit.\n' + (hung.stdout or b'').decode(errors='replace')
-            return False
-        output = result.stdout
-        return result.returncode == 0 or (args[0] == 'add' and 'already' in output)
-    try:
-        wait_until('tercet class %s succeeds' % ' '.join(args), accepted, PATIENCE)
-    except TimeoutError as error:
-        raise TimeoutError('%s\n%s%s' % (error, output, rig.tercet_as(ROOT, 'class', 'list', '--json').stdout)) from None
 
 
 @step('classes', 1, name=NAMES, k=[1, 2])
@@ -42,10 +21,11 @@ def define_class(run, name, k):
     rig = run.rig
     require(rig.classes.get(name) != k)
     rig.revive()
+    rig.revive_storage()
     rig.restore_redundancy()
-    change(rig, 'edit' if name in rig.classes else 'add', name, '--code=2+1' if k == 2 else '--replicas=2', '--after=0', '--yes')
+    run.tercet('class', 'edit' if name in rig.classes else 'add', name, '--code=2+1' if k == 2 else '--replicas=2', '--after=0', '--yes')
     if not rig.classes:
-        change(rig, 'set', name, rig.clients['A'].path)
+        run.tercet('class', 'set', name, rig.clients['A'].path)
     rig.classes[name] = k
 
 
@@ -53,7 +33,7 @@ def define_class(run, name, k):
 def set_class(run, mount, path, name):
     run.existing(path, DIRECTORY)
     require(name in run.rig.classes if name else run.rig.classes)
-    change(run.rig, *(['set', name] if name else ['unset']), run.at(mount, path))
+    run.tercet('class', *(['set', name] if name else ['unset']), run.at(mount, path))
 
 
 def unstriped(run):
@@ -83,7 +63,7 @@ def read_sealed(run):
     require(rig.classes and rig.free_space() >= AMPLE)
     rig.revive()
     rig.restore_redundancy()
-    change(rig, 'set', min(rig.classes), rig.clients['A'].path, '--wait')
+    run.tercet('class', 'set', min(rig.classes), rig.clients['A'].path, '--wait')
     mount = rig.mount_with('cold', wait=True)
     same_filesystem(os.path.join(mount.path, run.top), run.model)
     launch(mount.umount)
@@ -103,9 +83,12 @@ def unsealed(run):
 def check_stripes(run):
     """Follows check_all on both mounts, which flushes all data. Nodes that are short of space may write no stripes."""
     read_sealed(run)
-    for find, symptom in (unstriped, 'blocks are in no stripe'), (unsealed, 'replicas keep the bytes of striped blocks'):
-        try:
-            wait_until(symptom, lambda: not find(run), PATIENCE, 0.5)
-        except TimeoutError:
-            found = find(run)
+
+    def sealed():
+        for find, symptom in (unstriped, 'blocks are in no stripe'), (unsealed, 'replicas keep the bytes of striped blocks'):
+            try:
+                found = find(run)
+            except FileNotFoundError as error:      # A node has just deleted it.
+                found = error
             expect(not found, symptom, found)
+    eventually(sealed, allowances.BACKGROUND_MIGRATION.covers)

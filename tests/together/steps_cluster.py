@@ -42,11 +42,8 @@ def revive(run):
 def change_replicas(run, factor, wait):
     """Unless it waits, the following steps run during the change. The rig returns to three replicas before a storage node fails."""
     if factor == 1 and run.rig.classes:
-        def refused():
-            result = run.rig.tercet_as(ROOT, 'replicas', '--yes', '1')
-            expect(result.returncode != 0, 'one replica was accepted in spite of a class', result.stdout)
-            return 'needs at least 2 replicas' in result.stdout
-        wait_until('tercet replicas refuses', refused, PATIENCE)
+        result = run.rig.tercet_as(ROOT, 'replicas', '--yes', '1')
+        expect(result.returncode != 0 and 'needs at least 2 replicas' in result.stdout, 'one replica was not refused', result.stdout)
         raise Refused('too few replicas')
     run.rig.set_replicas(str(factor), *['--wait'] * wait)
 
@@ -77,6 +74,7 @@ def restart(run, how):
     """When only the servers are killed, the mounts keep their open files, locks and unflushed data."""
     rig = run.rig
     rig.revive()
+    rig.disturbed = True
     mounts = list(rig.clients) if how == 'stop everything' else []
     servers = [] if how == 'kill gateway' else [rig.daemons[name] for name in rig.servers]
     gateways = [] if how == 'kill servers' else rig.gateways

@@ -6,6 +6,7 @@ import stat
 import time
 from urllib.parse import quote
 
+import allowances
 from compare import same_content, same_node
 from model import DIRECTORY, FILE, S3_OBJECT_ACLS, S3_TAGS, SNAPSHOTS, Node, join
 from run import ALWAYS, payload, step
@@ -57,7 +58,7 @@ def commit(run, path, data, tags, send):
 @step('s3', 3, ALWAYS, path='source')
 def s3_get(run, path):
     """Whatever has happened to a file, an ETag that looks like an MD5 is that of its present content, and an MD5 that was uploaded
-    with this content is still the ETag. The gateway stops waiting for that comparison after ten seconds."""
+    with this content is still the ETag."""
     node, began = run.existing(path, FILE), time.monotonic()
     response = succeeded(run.rig.s3().request('GET', key_of(run, path)), 'GetObject')
     same_content(response.body, node, 'wrong content over S3', path)
@@ -66,7 +67,8 @@ def s3_get(run, path):
     md5, waited = hashlib.md5(response.body).hexdigest(), time.monotonic() - began
     expect('-' in etag or etag == md5, 'stale ETag', path)
     record = os.getxattr(run.at('A', path), RECORD) if RECORD in os.listxattr(run.at('A', path)) else b''
-    expect(etag == md5 or waited >= 10 or b'etag: %s\n' % md5.encode() not in record, 'lost ETag', path)
+    lost = etag != md5 and b'etag: %s\n' % md5.encode() in record
+    expect(not lost or allowances.SLOW_ETAG.covers(waited >= 10), 'lost ETag', path)
     check_unsigned(run, path, node,
                    b'acl: public-read\n' in record and SNAPSHOTS not in path and S3_OBJECT_ACLS in os.listxattr(run.at('A', '')))
 

@@ -2,6 +2,7 @@
 """Steps for snapshots, clones and previous versions."""
 import os
 
+import allowances
 from compare import same_tree
 from model import DIRECTORY, FILE, MOST_NODES, SNAPSHOTS, join, usage_of
 from run import step
@@ -49,7 +50,7 @@ def clone(run, mount, source, path):
     nodes = original.links()
     require(len(nodes) + len(run.model.root.links()) <= MOST_NODES)
     excuses = ['quota'] if run.quota_errors([path], usage_of(nodes).bytes, len(nodes)) else []
-    excuses += ['clones of clones'] if any(node.sharing >= DEEPEST_CLONE for node in nodes) else []
+    excuses += ['clones of clones'] * allowances.DEEP_CLONES.covers(any(node.sharing >= DEEPEST_CLONE for node in nodes))
     try:
         run.tercet('clone', run.at(mount, source), run.at(mount, path), may_say=excuses)
     except Refused:

@@ -9,34 +9,28 @@ import fcntl
 import json
 import os
 
-from cluster import wait_until
+import allowances
 from compare import same_filesystem
 from generate import BLOCK
 from model import DIRECTORY, FILE, Quota, Usage, join, overlay
-from rig import MIB, PATIENCE
-from run import payload, step
+from rig import MIB
+from run import eventually, payload, step
 from system import closing
-from verdict import Failure, Refused, expect, require
+from verdict import Refused, expect, require
 
 TERCET_IOC_SYNC = ord('t') << 8 | 0xc0
 
 
 @step('checks', 0.3)
 def check_usage(run, mount):
-    """Usage may lag behind recent writes, but has to become exact."""
-    paths, wrong = run.model.paths(DIRECTORY), []
+    paths = run.model.paths(DIRECTORY)
 
     def exact():
-        wrong.clear()
         for path, report in zip(paths, json.loads(run.tercet('usage', '--json', *[run.at(mount, path) for path in paths])), strict=True):
             got, (least, most) = Usage(*(report[key] for key in Usage._fields)), run.model.usage(run.model.find(path))
-            if not all(low <= value <= high for low, value, high in zip(least, got, most)):
-                wrong.append('/%s has %s instead of %s to %s' % (path, got, least, most))
-        return not wrong
-    try:
-        wait_until('exact usage', exact, PATIENCE / 2, 0.3)
-    except TimeoutError:
-        raise Failure('wrong usage', wrong) from None
+            expect(all(low <= value <= high for low, value, high in zip(least, got, most)), 'wrong usage',
+                   '/%s has %s instead of %s to %s' % (path, got, least, most))
+    eventually(exact, allowances.UNCOMMITTED.covers)
 
 
 @step('checks', 0.3)

@@ -11,9 +11,8 @@ import time
 import allowances
 from compare import KIND_OF, read_file, read_xattrs, same_tree
 from model import DIRECTORY, FILE, MOST_NODES, READ, ROOT, SEARCH, WRITE, Deleted, join
-from rig import PATIENCE
-from run import ALWAYS, SURELY_KEPT, step
-from verdict import Failure, Refused, expect, require
+from run import ALWAYS, SURELY_KEPT, eventually, step
+from verdict import Refused, expect, require
 
 
 def entries_of(directories, name):
@@ -223,28 +222,25 @@ def list_trash(run, mount):
 
 @step('checks', 1.5, ALWAYS)
 def check_trash(run, mount):
-    """The listed size of a file may lag until its writer has committed it, but the listing has to become right without any help."""
-    deadline = time.monotonic() + PATIENCE / 4
-    while True:
-        try:
-            return compare_trash(run, mount)
-        except Failure:
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.3)
+    """Only the sizes may lag."""
+    def sizes_lag():
+        compare_trash(run, mount, sizes=False)
+        return allowances.UNCOMMITTED.covers()
+    eventually(lambda: compare_trash(run, mount), sizes_lag)
 
 
-def compare_trash(run, mount):
+def compare_trash(run, mount, sizes=True):
     """Every version that the trash had to keep is listed under its own path, and nothing is listed that was never deleted there."""
     listed = list_trash(run, mount)
     files = {run.model.find(path): [(item['name'], item['bytes']) for item in items] for path, items in listed.items()}
     for pairs in {entry.one_of for directory in files for entry in directory.trash if entry.one_of}:
         if all(directory in files and entry in directory.trash for directory, entry in pairs):
-            expect(any((entry.name, len(entry.data)) in files[directory] for directory, entry in pairs),
+            expect(any(name == entry.name and (size == len(entry.data) or not sizes) for directory, entry in pairs
+                       for name, size in files[directory]),
                    'a version is missing from the trash', [(entry.name, 'step %d' % entry.step) for _, entry in pairs])
     for path, items in listed.items():
         directory = run.model.find(path)
-        missing = run.model.missing_from_trash(directory, [(item['name'], item['type'], item['bytes']) for item in items])
+        missing = run.model.missing_from_trash(directory, [(item['name'], item['type'], item['bytes']) for item in items], sizes)
         expect(not missing, 'a version is missing from the trash', missing and '%s, a %s of %d bytes from step %d; the trash has %s' % (
             join(path, missing.name), missing.node.kind, len(missing.data), missing.step,
             [(item['type'], item['bytes']) for item in items if item['name'] == missing.name]))

@@ -4,6 +4,7 @@ import contextlib
 import errno
 import os
 
+import allowances
 from cluster import may_fail_with
 from compare import read_file
 from file_changes import CHANGES
@@ -41,7 +42,7 @@ def lock_copy(run: Run, mount: str, source: str, name: str, locker: str, how: st
             copied = os.copy_file_range(original, fd, len(node.data)) if shared else 0
         node.sharing += shared
         os.write(fd, node.data[copied:])
-        run.tercet('lock', how, vault(run, locker, name), may_say=['try again later'])    # A fault may have left it unclean.
+        run.tercet('lock', how, vault(run, locker, name), may_say=['try again later'] * allowances.UNCLEAN_FILE.covers(run.rig.disturbed))
         run.model.locked[name] = how, node.data
         expect(may_fail_with(errno.EPERM, os.write, fd, b'late'), 'a locked file can be written', name)
     check_locked(run, name)
