@@ -12,7 +12,7 @@ cases = []
 foreach name : [
   'classes', 'eviction', 'expired-version', 'full-disk', 'killed-while-reading', 'locked-bucket', 'locked-files', 'mapped-store',
   'moved-directory', 'moved-journal', 'node-down', 'past-the-end', 'private-directory', 'recursive', 'refused-attributes',
-  'refused-tree-restore', 'refused-write', 'replace-after-restart', 'replicas', 'stale-size', 'takeover',
+  'refused-tree-restore', 'refused-write', 'replace-after-restart', 'replicas', 'rollback-of-link', 'stale-size', 'takeover',
   'trashed-links', 'versions',
 ]
   cases += files('cases' / name + '.steps')

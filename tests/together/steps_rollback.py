@@ -115,7 +115,10 @@ class Rollback:
         return node
 
     def adopt_trash(self):
-        """A file that was renamed since the snapshot may be moved back, or exchanged with another such file, before it is replaced."""
+        """A file that was renamed since the snapshot may be moved back, or exchanged with another such file, before it is replaced.
+
+        It then enters the trash after the file that had that name.
+        """
         live, now = self.model.root.links(), dict(self.top.walk())
 
         def place(tree, path):
@@ -126,6 +129,7 @@ class Rollback:
                  for node in files.values()}
         renamed = {node for node in homes if homes[node] - {place(self.old, path) for path in files if files[path] is node}}
         vacated = {place(self.old, path) for path, node in files.items() if node in renamed}
+        entries = []
         for parent, children in reversed(self.children):
             if parent not in live:
                 parent.children = {}
@@ -139,10 +143,11 @@ class Rollback:
                 if node in renamed or node.kind == DIRECTORY:
                     places |= {(above, other + SPARE_SUFFIX) for above, other in places if above and other in above.children}
                 required = node.kind == FILE and bool(node.data) and node not in live and node not in renamed
-                for directory, other in places:
-                    self.add_to_trash(directory or parent, other, node, required, len(places) > 1)
+                entries += [(directory or parent, other, node, required, len(places) > 1) for directory, other in places]
                 if node not in live and self.run.is_open(node):
                     self.model.deleted_open[node] = Charge(None)
+        for entry in sorted(entries, key=lambda entry: entry[2] in renamed):
+            self.add_to_trash(*entry)
 
     def add_to_trash(self, directory, name, node, required, name_unsure):
         for entry in directory.trash:   # An entry that may not exist cannot be told from an older one for the same file.
