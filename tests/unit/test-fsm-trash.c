@@ -664,6 +664,30 @@ START_TEST(a_request_that_names_a_file_as_the_directory_ends)
 }
 END_TEST
 
+/* Two directories are in each other's trash. The snapshot makes every changed inode search its ancestors. */
+START_TEST(a_tree_is_not_restored_into_itself)
+{
+    uint64_t outer, inner;
+    struct trash_item it;
+
+    begin(1, 3600);
+    outer = make(INO_ROOT, "outer", S_IFDIR | 0755);
+    inner = make(outer, "inner", S_IFDIR | 0755);
+    ck_assert_int_eq(trash((struct trash_req){.op = TRASH_DROP, .dir = outer, .name = wire_str_of("inner")}), 0);
+    ck_assert_int_eq(w_rename(&w, INO_ROOT, "outer", inner, "outer", 0), 0);
+    ck_assert_int_eq(w_unlink(&w, inner, "outer", true), 0);
+    raise_to(LEVEL_NOW);
+    ck_assert_int_eq(world_apply(&w, MSG_SNAPSHOT, &snapshot_req_schema,
+                                 &(struct snapshot_req){.ctx = world_ctx(&w), .ino = INO_ROOT, .name = wire_str_of("s")}), 0);
+    ck_assert_int_eq(restore_as(inner, "outer", INO_ROOT, "outer"), 0);
+    outer = w_find(&w, "outer");
+    ck_assert(find(outer, "inner", &it) && it.ino == inner);
+    ck_assert_int_eq(restore_as(outer, "inner", outer, "inner"), 0);
+    ck_assert_uint_eq(w_find(&w, "outer/inner"), inner);
+    world_close(&w);
+}
+END_TEST
+
 START_TEST(a_file_has_no_entries_to_restore)
 {
     uint64_t dir, file;
@@ -1354,6 +1378,7 @@ int main(void)
     tcase_add_test(tc, a_tree_with_a_link_to_the_outside_is_not_taken);
     tcase_add_test(tc, part_of_a_whole_tree_comes_back);
     tcase_add_loop_test(tc, a_request_that_names_a_file_as_the_directory_ends, 0, 2);
+    tcase_add_test(tc, a_tree_is_not_restored_into_itself);
     tcase_add_test(tc, a_file_has_no_entries_to_restore);
     tcase_add_loop_test(tc, a_restored_part_has_only_its_own_links, 0, 6);
     tcase_add_loop_test(tc, a_link_that_was_deleted_earlier_comes_back_alone, 0, 4);

@@ -206,6 +206,15 @@ static void part_stays(struct fsm *f, struct inode *dir, const struct fsm_trash 
     }
 }
 
+/*
+ * A cloned tree, or one that was deleted whole below LEVEL_RETENTION, has the root as its parent. The directory that has it in its trash
+ * can therefore be moved into it, and be deleted there. Giving the tree a name in @dir would then close a cycle of parents.
+ */
+static bool would_contain_itself(struct fsm *f, const struct inode *in, const struct inode *dir)
+{
+    return fsm_level(f) >= LEVEL_POSIX && inode_is(in, STANDING_TRASHED_TREE) && ancestors_include(f, dir, ANCESTRY_FORMER, in->ino);
+}
+
 /* Restores @t, an entry of the deleted directory @old, into its new inode @dir. */
 static void part_back(struct fsm *f, struct restore *r, struct inode *old, struct inode *dir, const struct fsm_trash *t)
 {
@@ -217,7 +226,8 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
         io_fail(f, -TC_E_DAMAGED);
         return;
     }
-    back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, old, dir, t) && !is_outdated(f, r, dir, t);
+    back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, old, dir, t) && !is_outdated(f, r, dir, t) &&
+           !would_contain_itself(f, in, dir);
     r->obstacle = back ? obstacle_of(f, in, root) : NULL;
     if (back && !r->obstacle && !parts_fit(f, r, in))
         r->obstacle = in;
