@@ -13,7 +13,7 @@ import suite
 from cluster import Cluster, need_fuse, need_root, program, wait_until
 from s3 import Client, Rig, S3Gateway
 from s3_settings import PUBLIC_DIR, put_setting
-from s3_versions import set_versioning, upload as upload_version
+from s3_versions import mark_deleted, on_version, set_versioning, upload as upload_version
 
 suite.declare('ram')
 
@@ -378,6 +378,43 @@ def withheld_from_a_snapshot(r: Rig) -> None:
         assert 'is withheld' not in r.cluster.tercet('snapshot', 'restore', top, 'after').stdout and 'http' in public(r, bucket)
 
 
+@suite.case
+def withheld_from_the_trash(r: Rig) -> None:
+    keys = ['cli', 'http', 'tree/d/f', 'versions']
+    for kind in 'acl', 'policy':
+        bucket = 'trash-' + kind
+        top = r.bucket(bucket)
+        for key in *keys, 'later':
+            r.a.put(f'/{bucket}/{key}', b'secret')
+        shell(top, 'rm -r cli http tree versions')
+        grant(r, bucket, kind)
+        r.a.delete(f'/{bucket}/later')
+        for name in 'cli', 'later', 'tree':
+            r.cluster.tercet('trash', 'restore', f'{top}/{name}')
+        assert r.gateways[0].request('POST', f'/files/s3/{bucket}/http?restore')[0] < 300
+        when = json.loads(r.cluster.tercet('versions', '--json', top + '/versions').stdout)[0]['when']
+        r.cluster.tercet('versions', top + '/versions', time.strftime('--restore=%Y-%m-%d %H:%M:%S', time.gmtime(when)))
+        r.a.put(f'/{bucket}/tree/d/new')
+        check_withheld(r, bucket, kind, ['later', 'tree/d/new'], keys)
+
+
+@suite.case
+def withheld_from_the_history(r: Rig) -> None:
+    top, keys = r.bucket('history'), ['deleted', 'marker', 'replaced']
+    set_versioning(r.a, 'history').expect()
+    grant(r, 'history', 'policy')
+    put_setting(r.a, '/history', 'publicAccessBlock', BLOCK)  # The end of a block counts as a new grant.
+    first = {key: upload_version(r.a, '/history/' + key, b'secret') for key in (*keys, 'later')}
+    r.a.put('/history/replaced')
+    markers = {key: mark_deleted(r.a, '/history/' + key) for key in keys[:2]}
+    r.a.request('DELETE', '/history', query={'publicAccessBlock': ''}).expect(204)
+    r.a.delete('/history/later')
+    on_version(r.a, 'DELETE', '/history/marker', markers['marker']).expect(204)
+    for key in 'deleted', 'replaced', 'later':
+        r.cluster.tercet('versions', f'{top}/{key}', '--restore=' + first[key])
+    check_withheld(r, 'history', 'policy', ['later'], keys)
+
+
 def check_withheld(r: Rig, bucket: str, kind: str, readable: list[str], withheld: list[str]) -> None:
     """Only a new upload, an object's own ACL or a repeated grant publishes the objects."""
     assert public(r, bucket) == readable, (bucket, public(r, bucket))
@@ -455,6 +492,8 @@ CASES = [
     moved_and_linked,
     published_after_the_snapshot,
     withheld_from_a_snapshot,
+    withheld_from_the_trash,
+    withheld_from_the_history,
     deleted_repeatedly,
 ]
 
