@@ -34,6 +34,7 @@ struct operands {
 
 static uint32_t draw(uint32_t n)
 {
+    ASSERT(n > 0);
     return (uint32_t)((gen_random(&state) >> 16) % n);
 }
 
