@@ -107,27 +107,19 @@ int files_list_trash(struct request *rq, const struct path *path, const struct p
 
 /* ---- restoring ---- */
 
-struct entry {
-    uint64_t id; /* No entry has the ID 0. */
-    uint32_t mode;
-};
-
-/* Finds the entry @wanted of a name, or if that is 0, the last one that is not a deleted version. Without one, @out has that ID alone. */
-static int find_entry(struct fiber *f, struct pathfs_name at, uint64_t wanted, struct entry *out)
+/* Finds the last entry of a name that is not a deleted version. Leaves @id at 0, which no entry has, if there is none. */
+static int find_newest(struct fiber *f, struct pathfs_name at, uint64_t *id)
 {
     struct trash_list_req req = {.dir = at.dir, .here = true, .name = wire_str_of(at.name), .max = PAGE};
     size_t mark = fiber_mark(f);
     struct trash_list_res res;
     int r;
 
-    *out = (struct entry){.id = wanted};
     do {
         r = pathfs_trash_list(f, &req, &res);
         for (uint32_t i = 0; r == 0 && i < res.items.n; i++) {
-            const struct trash_item *it = &res.items.items[i];
-
-            if (wanted ? it->id == wanted : !it->superseded)
-                *out = (struct entry){.id = it->id, .mode = it->mode};
+            if (!res.items.items[i].superseded)
+                *id = res.items.items[i].id;
         }
         req.after_id = res.after_id;
         fiber_release(f, mark);
@@ -141,15 +133,6 @@ static void report_add(json_t *report, const char *key, uint64_t n)
         json_object_set_new(report, key, json_integer((json_int_t)(json_u64(report, key, 0) + n)));
 }
 
-/* The restore is done, so a failure to look at its result does not fail the request. */
-static void report_permissions(struct fiber *f, struct pathfs_name at, uint32_t former_mode, json_t *report)
-{
-    struct node now;
-
-    if (S_ISREG(former_mode) && pathfs_lookup(f, 0, at.dir, at.name, &now) == 0 && (former_mode & ~now.mode & 077))
-        json_object_set_new(report, "permissions_reduced", json_true());
-}
-
 /*
  * Restores the entry that was deleted from @at as @name, and notes in @report which settings did not return. From then on the request is
  * completed even if its client leaves.
@@ -157,14 +140,12 @@ static void report_permissions(struct fiber *f, struct pathfs_name at, uint32_t 
 static int restore(struct request *rq, struct pathfs_name at, const char *name, json_t *report)
 {
     const uint64_t id = flag_restore_id(rq->x);
-    struct trash_req req = {.op = TRASH_RESTORE, .dir = at.dir, .to = at.dir, .name = wire_str_of(name), .if_latest = id == 0};
+    struct trash_req req = {.op = TRASH_RESTORE, .id = id, .dir = at.dir, .to = at.dir, .name = wire_str_of(name), .if_latest = id == 0};
     size_t mark = fiber_mark(rq->f);
-    struct entry entry;
-    int r = find_entry(rq->f, at, id, &entry);
+    int r = id ? 0 : find_newest(rq->f, at, &req.id);
 
     if (r < 0)
         return r;
-    req.id = entry.id;
     rq->f->shielded = !fiber_cancelled(rq->f);
     for (bool more = true; r == 0 && more; fiber_release(rq->f, mark)) {
         struct trash_res res = {0};
@@ -174,8 +155,6 @@ static int restore(struct request *rq, struct pathfs_name at, const char *name, 
         report_add(report, "protections_lost", res.protections_lost);
         report_add(report, "quotas_lost", res.quotas_lost);
     }
-    if (r == 0)
-        report_permissions(rq->f, (struct pathfs_name){.dir = at.dir, .name = name}, entry.mode, report);
     if (r == -TC_E_CHANGED && req.if_latest)
         return exchange_error(rq->x, 409, "superseded", "list the file's versions with ?versions, and restore one of them by its ID",
                               "the bucket has had a later version of this file than the one in the trash; nothing was restored");
@@ -205,7 +184,7 @@ static int check_objects(struct request *rq, const struct path *path)
 
     if (r == DELETED_NONE || pathfs_is_gone(r))
         return 0;
-    return exchange_error(rq->x, 409, "objects_deleted", "list them with ?deleted, or restore them all with tercet versions --restore=TIME",
+    return exchange_error(rq->x, 409, "objects_deleted", "list them with ?deleted, or use tercet versions DIR --restore=TIME",
                           "the directory was restored, but objects in it %s deleted", r == DELETED_SOME ? "are still" : "may still be");
 }
 

@@ -55,7 +55,7 @@ function contents({entries, partial}, protection) {
       : !partial && emptyPanel(entries.length ? `No name in this list contains ${quoted(at.filter)}` : 'There are no deleted objects'),
     found.length > at.shown && h('button', {onclick() { at.shown += ROWS; draw(); }}, 'Show more objects'),
     entries.length > 1 && isOperator() && h('p', {class: 'soft'},
-      withCommands('To restore all objects at once, run `tercet versions DIRECTORY --restore=TIME` on a mount.')),
+      withCommands('To return the whole directory to an earlier time, run `tercet versions DIRECTORY --restore=TIME` on a mount.')),
   ];
 }
 

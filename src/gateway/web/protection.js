@@ -123,7 +123,7 @@ export const lockWarning = (p, isVersion) => p?.default_retention && (isVersion 
 // What a restore could not bring back.
 /** @param {RestoreReport} report */
 export const restoreWarnings = ({permissions_reduced: reduced, protections_lost: protections, quotas_lost: quotas}) => [
-  reduced && 'Only its owner can access it now, because its directory is less restrictive than the one that it was in.',
+  reduced && 'Its permissions were reduced, so that the restore does not make it readable by more people.',
   !!protections && `${plural(protections, 'directory is', 'directories are')} no longer versioned or write-once.`,
   !!quotas && `${plural(quotas, 'directory has', 'directories have')} no quota any more.`,
 ].filter(text => text);
