@@ -50,7 +50,7 @@ static const char *marks_next(DIR *marks, const char *pattern)
 
     do {
         errno = 0;
-        e = marks ? readdir(marks) : NULL;
+        e = readdir(marks);
     } while (e && fnmatch(pattern, e->d_name, 0) != 0);
     return e ? e->d_name : NULL;
 }
@@ -78,7 +78,7 @@ static char *mark_target(DIR *marks, const char *name)
 
 static int mark_remove(struct call *call, DIR *marks, const char *name)
 {
-    return marks && unlinkat(dirfd(marks), name, 0) < 0 && errno != ENOENT ? marks_failed(call) : 0;
+    return unlinkat(dirfd(marks), name, 0) < 0 && errno != ENOENT ? marks_failed(call) : 0;
 }
 
 int unowned_mark(struct call *call, const struct volume *v)
@@ -86,7 +86,7 @@ int unowned_mark(struct call *call, const struct volume *v)
     DIR *marks;
     int r;
 
-    if (marks_open(call, true, &marks) < 0)
+    if (marks_open(call, true, &marks) < 0 || !marks)
         return -1;
     r = symlinkat(tc_asprintf("%s %s", driver.node, v->id), dirfd(marks), mark_name(v, this_node()));
     r = (r < 0 && errno != EEXIST) || fsync(dirfd(marks)) < 0 ? marks_failed(call) : 0;
@@ -101,6 +101,8 @@ int unowned_unmark(struct call *call, const struct volume *v, bool all)
 
     if (marks_open(call, false, &marks) < 0)
         return -1;
+    if (!marks)
+        return 0;
     if (!all)
         return mark_remove(call, marks, pattern);
     for (const char *name; (name = marks_next(marks, pattern));) {
@@ -117,6 +119,8 @@ int unowned_check(struct call *call, const struct volume *v)
 
     if (marks_open(call, false, &marks) < 0)
         return -1;
+    if (!marks)
+        return 0;
     for (const char *name; (name = marks_next(marks, pattern));) {
         const char *target = mark_target(marks, name);
 
@@ -154,6 +158,8 @@ int unowned_sweep(struct call *call)
 
     if (marks_open(call, false, &marks) < 0)
         return -1;
+    if (!marks)
+        return 0;
     for (const char *name; (name = marks_next(marks, pattern));) {
         if (sweep_mark(call, marks, name) < 0)
             return -1;
