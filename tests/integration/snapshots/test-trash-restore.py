@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """A restore is complete or names what is missing: interrupted deletions, merging into directories that exist, paths inside deleted
-trees, shared directories, and the space of a deep tree. TERCET_MERGE_FILES sets the size of the merged directory."""
+trees, shared directories, and the space of a deep tree. TERCET_MERGE_FILES sets the size of the merged directory.
+
+With the argument "journals", it tests hot and spent SQLite journals instead."""
 import json
 import os
 import pty
@@ -9,6 +11,7 @@ import shutil
 import sqlite3
 import struct
 import subprocess
+import sys
 import time
 
 import suite
@@ -17,7 +20,7 @@ from callers import tercet_as
 from cluster import Cluster, need_fuse, need_root, read_tree, sh, wait_until, write
 from gateway import Gateway
 
-suite.declare('ram')
+suite.declare('ram', runs={'': '', 'journals': ''})
 
 ALICE, BOB, TEAM = 2001, 2002, 3000
 
@@ -312,17 +315,23 @@ def deep(m, other):
     os.close(held)
 
 
-if __name__ == '__main__':
+def main():
     need_fuse()
     need_root('giving files to other users')
     with Cluster(metas=1, storages=3) as c:
         os.chmod(c.dir, 0o755)
         m, other = c.start().mount(options='allow_other'), c.mount('other')
+        if sys.argv[1:] == ['journals']:
+            hot_journals(c, m, other)
+            spent_journals(m, other)
+            return
         deep(m, other)
         young(m, other)
-        hot_journals(c, m, other)
-        spent_journals(m, other)
         for case in suite.chosen(interrupted, database, write_ahead_logs, temporary_names, merged, shared, asks_on_a_terminal):
             case(m)
             print('ok:', case.__name__)
         deleted_whole(c, m)
+
+
+if __name__ == '__main__':
+    main()
