@@ -525,7 +525,8 @@ def outage(page, c):
     page.press('Copy the command systemctl status tercet-storage@2')
     wait_until('clipboard', lambda: page.b.run('return navigator.clipboard.readText()') == 'systemctl status tercet-storage@2')
     page.go('/servers', 'Down')
-    assert page.texts('[data-name=Disk]')[1] == '–' and len(page.texts('.disk')) == 3
+    disks = page.texts('[data-name=Disk]')  # The device's name follows if the node knows it.
+    assert disks[1].split('\n')[0] == '–' and len(page.texts('.disk')) == 3, disks
 
     for name in ('storage-3', 'storage-4'):
         c.daemons[name].kill()
