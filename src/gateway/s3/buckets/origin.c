@@ -54,6 +54,17 @@ static const char *identity_of(struct fiber *f, const struct s3_bucket *b)
     return fiber_own(f, tc_asprintf("%" PRIu64 "-%" PRIu64 " ", b->dir->file, b->dir->btime));
 }
 
+/* A directory that returns from the trash has a new inode number, but unlike a copy or a clone it keeps its creation time. */
+static bool has_creation_time(struct fiber *f, const struct s3_bucket *b, const char *identity)
+{
+    return s3_starts_with(identity + strspn(identity, "0123456789"), strchr(identity_of(f, b), '-'));
+}
+
+static bool uses_seals(struct fiber *f)
+{
+    return tc_client_level(pathfs_of(f)->client) >= LEVEL_POSIX;
+}
+
 static const char *sum_of(struct fiber *f, const char *text)
 {
     return fiber_own(f, tc_asprintf("%c%016" PRIx64, text ? '+' : '-', text ? s3_crc_add(S3_CRC_64_NVME, 0, text, strlen(text)) : 0));
@@ -73,6 +84,8 @@ static bool origin_matches(struct fiber *f, const struct s3 *s3, const struct s3
 {
     const char *space = strchr(origin, ' ');
 
+    if (!uses_seals(f) && has_creation_time(f, b, origin)) /* Otherwise the seal returns from the trash with the setting. */
+        return true;
     return s3_starts_with(origin, identity_of(f, b)) || (space && strcmp(space + 1, s3_bucket_path(f, s3, b)) == 0);
 }
 
@@ -89,7 +102,7 @@ static int load(struct fiber *f, struct s3 *s3, const struct s3_bucket *b, enum 
     status = status ? status : s3_setting_get(f, s3, b->dir, which, &out->text);
     if (status != 0)
         return status;
-    if (out->seal && (strlen(out->seal) <= TIME_DIGITS || !s3_starts_with(out->seal + TIME_DIGITS + 1, identity_of(f, b))))
+    if (out->seal && (strlen(out->seal) <= TIME_DIGITS || !has_creation_time(f, b, out->seal + TIME_DIGITS + 1)))
         out->seal = NULL;
     out->is_own = out->seal ? strstr(out->seal, sum_of(f, out->text)) != NULL
                             : !out->text || !out->origin || origin_matches(f, s3, b, out->origin);
@@ -128,11 +141,6 @@ static int record_origin(struct fiber *f, const struct s3_bucket *b, enum s3_set
         return 0;
     status = s->is_own ? 0 : s3_setting_set(f, b->dir->ino, which, NULL);
     return status ? status : s3_setting_set(f, b->dir->ino, guards[which].origin, own);
-}
-
-static bool uses_seals(struct fiber *f)
-{
-    return tc_client_level(pathfs_of(f)->client) >= LEVEL_POSIX;
 }
 
 /* Of concurrent requests, the last one to find its own text has also written the last seal. */
