@@ -419,6 +419,8 @@ static int restore_all(struct restorer *t, const json_t *list)
     const struct tally n = restore_each(t, list, NULL, restore_directory);
 
     printf("Restored the settings of %zu of %zu directories\n", n.done, n.done + n.failed);
+    /* Those settings are extended attributes, so finding the buckets would take a walk of the tree. */
+    printf("The ACLs, policies and lifecycle rules of any S3 buckets stay inactive until you put them again\n");
     return n.failed ? CLI_FAILED : CLI_OK;
 }
 
