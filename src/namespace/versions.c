@@ -18,7 +18,7 @@ struct file_version version_in_bucket(const struct version_item *it)
     const uint64_t until = it->superseded ? it->superseded : VERSION_NOW, time = MIN(it->time, until);
 
     return (struct file_version){.at = time, .since = time, .until = until, .absent_from = it->attr.absent_from,
-                                 .absent_to = it->attr.absent_to, .size = it->attr.size, .mtime = it->time};
+                                 .absent_to = it->attr.absent_to, .is_certain = it->has_attr, .size = it->attr.size, .mtime = it->time};
 }
 
 /* The inode that a truncate leaves is born at that moment, but its content is older. */
@@ -27,7 +27,8 @@ struct file_version version_in_trash(const struct trash_item *it)
     uint64_t since = it->btime == it->removed ? it->mtime : MAX(it->mtime, it->btime);
 
     if (it->superseded)
-        return version_in_bucket(&(struct version_item){.time = it->version_time, .superseded = it->superseded, .attr.size = it->bytes});
+        return version_in_bucket(&(struct version_item){.time = it->version_time, .superseded = it->superseded, .has_attr = true,
+                                                        .attr.size = it->bytes});
     return (struct file_version){.at = it->removed, .since = since, .size = it->bytes, .mtime = it->mtime};
 }
 
@@ -74,17 +75,23 @@ size_t versions_fold(struct file_version *list, size_t n, void (*merge)(void *ne
     return kept;
 }
 
+/* A file in the trash may have had another name at @when, so a bucket's record takes precedence, unless @when names an entry exactly. */
 const struct file_version *versions_at(const struct file_version *list, size_t n, uint64_t when)
 {
     const struct file_version *then = NULL;
+    size_t i = 0;
 
-    for (size_t i = 0; i < n; i++) {
-        if (list[i].at <= when)
-            return then && list[i].at < when ? then : &list[i];
+    for (; i < n && list[i].at > when; i++) {
         if (list[i].since <= when)
             then = &list[i];
     }
-    return then;
+    if (i < n && list[i].at == when)
+        return &list[i];
+    for (const struct file_version *v = list; v < list + n; v++) {
+        if (v->is_certain && version_was_current(v, when))
+            return v;
+    }
+    return then || i == n ? then : &list[i];
 }
 
 bool version_was_current(const struct file_version *version, uint64_t when)
