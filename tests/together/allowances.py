@@ -121,3 +121,7 @@ CRASH_LOOP = Allowance(
     what='Before every fourth time that it kills the daemon of a mount, the test lets that daemon run for 0.15 seconds.',
     reason='The supervisor gives up on a daemon that keeps dying at its start, so that programs get an error instead of waiting '
            'forever (docs/internals/FUSE.md 7.1).')
+
+RESERVED_IN_KIB = Allowance(
+    what='A part of a multipart upload may be refused if it would leave less than 1 KiB of a quota for each part that was sent.',
+    reason='Unfinished uploads are counted in KiB (docs/internals/DISK_FORMAT.md, "Reservations of unfinished uploads").')

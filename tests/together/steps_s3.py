@@ -97,13 +97,19 @@ def s3_multipart(run, path, size, seed, resend):
     """A part that is sent twice makes the gateway assemble the object by copying."""
     run.entry(path, FILE)
     client, key, data = run.rig.s3(), key_of(run, path), payload(seed, size)
-    upload = client.create_upload(key, x_amz_tagging=tags_for(seed))
+
+    def admitted(response, size):
+        """An unfinished upload has to fit into the quotas as one file, with a part of @size bytes."""
+        if response.code == 'QuotaExceeded' and (run.quota_errors([path], max(size, 1), 1) or allowances.RESERVED_IN_KIB.covers(
+                run.quota_errors([path], size + 1024 * (1 + resend)))):
+            raise Refused(response.code)
+        return succeeded(response, 'a multipart upload')
+
+    upload = admitted(client.request('POST', key, query={'uploads': ''}, x_amz_tagging=tags_for(seed)), 0).xml.findtext('UploadId')
     try:
         for part in [b'replaced'] * resend + [data]:
             response = client.request('PUT', key, part, query={'uploadId': upload, 'partNumber': 1})
-            if response.code == 'QuotaExceeded' and any(len(part) > above.quota.bytes for above in run.model.quotas(path)):
-                raise Refused(response.code)
-            etag = succeeded(response, 'UploadPart').headers['ETag']
+            etag = admitted(response, len(part)).headers['ETag']
         commit(run, path, data, tags_for(seed), lambda: client.complete(key, upload, {1: etag}))
     except Refused:
         succeeded(client.request('DELETE', key, query={'uploadId': upload}), 'AbortMultipartUpload', 204)
