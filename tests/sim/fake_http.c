@@ -9,6 +9,7 @@
 #include "client/clock.h"
 #include "common/wire/clock.h"
 #include "gateway/archive/archive.h"
+#include "gateway/auth/login.h"
 #include "gateway/http/arrival.h"
 #include "gateway/http/http.h"
 #include "sim/check_client.h"
@@ -406,4 +407,10 @@ void sim_gateway_skip_time(struct actor *a, uint64_t ns)
         cluster_say_clock(c, CLOCK_OP_CONFIRM, tc_client_time(a->cl->tc));
         actor_sleep(a, 100 * NS_PER_MS);
     }
+}
+
+/* A simulated gateway has no users file, and the real module would bring in the HTTP server. */
+const struct users *login_users(const struct login *l TC_UNUSED)
+{
+    return NULL;
 }

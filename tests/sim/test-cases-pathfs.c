@@ -388,7 +388,7 @@ END_TEST
 
 static int remove_at(struct fiber *f, const char *path)
 {
-    return pathfs_remove(f, scene_name(f, path), nobody);
+    return pathfs_remove(f, scene_name(f, path), nobody, NULL);
 }
 
 static int remove_tree(struct fiber *f, void *arg TC_UNUSED)
@@ -415,7 +415,7 @@ static int remove_subdirectory(struct fiber *f, void *arg TC_UNUSED)
     struct pathfs_path p;
     int r = scene_find(f, "d/sub", PATHFS_PARENT, &p);
 
-    return r < 0 ? r : pathfs_remove(f, pathfs_last(&p), nobody);
+    return r < 0 ? r : pathfs_remove(f, pathfs_last(&p), nobody, NULL);
 }
 
 START_TEST(remove_cancelled)
