@@ -3,7 +3,7 @@
  * Serves MKCOL, which creates one directory, and DELETE, which deletes a file or an empty directory. With ?recursive, DELETE moves a
  * directory to the trash with everything in it. Both honor the request's If- headers.
  */
-#include "gateway/files/protection.h"
+#include "gateway/files/handlers.h"
 #include "gateway/http/flags.h"
 #include "pathfs/remove.h"
 
@@ -34,22 +34,20 @@ int files_mkcol(struct request *rq, const struct path *path)
 
 int files_delete(struct request *rq, const struct path *path)
 {
-    struct protection protection;
     struct pathfs_name at;
     struct pathfs_path p;
     bool partly = false;
     int r = files_find(rq, path, 0, &p);
 
     r = r < 0 ? r : change_check(rq->x, &p.node);
-    r = r < 0 ? r : protection_find(rq, &p, &protection);
     if (r < 0)
         return r;
     at = pathfs_last(&p);
     at.expect = change_expects(rq->x, &p.node);
     if (S_ISDIR(p.node.mode) && flag_is_set(rq->x, "recursive"))
-        r = pathfs_remove(rq->f, at, protection_deleter(rq, &protection), &partly);
+        r = pathfs_remove(rq->f, at, files_user(rq), &partly);
     else
-        r = pathfs_unlink(rq->f, at, S_ISDIR(p.node.mode), protection_deleter(rq, &protection));
+        r = pathfs_unlink(rq->f, at, S_ISDIR(p.node.mode), files_user(rq));
     if (r == 0)
         exchange_empty(rq->x, 204);
     return partly ? files_partly_deleted(rq->x, "the directory", r) : r;

@@ -91,15 +91,6 @@ int protection_find(struct request *rq, const struct pathfs_path *at, struct pro
     return tc_client_root(client) != INO_ROOT && tc_client_level(client) >= LEVEL_BOUNDED ? ask_leader(rq->f, dir, out) : 0;
 }
 
-struct pathfs_user protection_deleter(const struct request *rq, const struct protection *p)
-{
-    struct pathfs_user user = files_user(rq);
-
-    if (p->versioned && !*user.name)
-        user.name = "anonymous";
-    return user;
-}
-
 static const char *mode_name(uint32_t lock)
 {
     return lock & RETAIN_COMPLIANCE ? "compliance" : lock & RETAIN_GOVERNANCE ? "governance" : nullptr;

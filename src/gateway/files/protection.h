@@ -18,8 +18,6 @@ struct protection {
 
 /* Finds the protection of the directory @at->node, or of its parent if that is missing or no directory. */
 int protection_find(struct request *rq, const struct pathfs_path *at, struct protection *out);
-/* The user who deletes or replaces a file under the protection @p. A bucket keeps every file only if the request names a gateway user. */
-struct pathfs_user protection_deleter(const struct request *rq, const struct protection *p);
 /* Sets the key "protection" of @doc, if the directory that protection_find() would examine has any. */
 int protection_describe(struct request *rq, const struct pathfs_path *at, json_t *doc);
 /* The same for @dir, if it is the top of a protected tree. */

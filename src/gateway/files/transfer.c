@@ -5,7 +5,6 @@
 #include <string.h>
 #include <strings.h>
 
-#include "gateway/files/protection.h"
 #include "gateway/http/destination.h"
 
 static int read_headers(struct transfer *t)
@@ -52,7 +51,6 @@ static int find_source(struct transfer *t)
 
 int transfer_find(struct transfer *t, const struct path *from)
 {
-    struct protection protection;
     struct pathfs_path p;
     int r = read_headers(t);
 
@@ -63,14 +61,13 @@ int transfer_find(struct transfer *t, const struct path *from)
     r = files_resolve(t->rq, t->to_path, PATHFS_OPTIONAL, &p);
     if (r == -TC_E_NOENT)
         return exchange_error(t->rq->x, 409, "no_parent", "create the directory first", "the destination directory does not exist");
-    r = r < 0 ? r : protection_find(t->rq, &p, &protection);
     if (r < 0)
         return r;
     t->to_dir = *pathfs_parent(&p);
     t->move.to = pathfs_last(&p);
     t->move.target = p.node;
     t->move.top = p.dirs[0].ino;
-    t->move.user = protection_deleter(t->rq, &protection);
+    t->move.user = files_user(t->rq);
     return transfer_check(t);
 }
 

@@ -243,7 +243,7 @@ int files_restore_deleted(struct request *rq, const struct path *path)
         return r;
     if (over) {
         r = version_prepare_replacement(rq, path);
-        r = r < 0 ? r : restore_over(rq, &p, protection_deleter(rq, &protection), report);
+        r = r < 0 ? r : restore_over(rq, &p, files_user(rq), report);
     } else {
         r = change_check(rq->x, &(struct node){0}); /* It succeeds only if the name is free. */
         r = r < 0 ? r : restore(rq, pathfs_last(&p), p.name, report);
