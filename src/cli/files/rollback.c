@@ -18,9 +18,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "cli/progress.h"
+#include "namespace/acl.h"
 #include "namespace/journal_rule.h"
 
 #define PASSES_MAX 8
@@ -197,19 +199,55 @@ static int live_open(struct run *x, const char *name, struct stat *st)
     return -1;
 }
 
-/* The current directory gets its attributes last, but the files that return must not lie in one that is more open than theirs was. */
+/* Foresees the result of version_attrs_copy() for a directory. @is is NULL if it has yet to be created, in the directory @parent. */
+static int attributes_refusal(const struct stat *was, const struct stat *is, int parent)
+{
+    struct stat made;
+
+    if (!is && (fstat(parent, &made) < 0 || !(made.st_mode & S_ISGID)))
+        made.st_gid = getegid();
+    if (!caller_owns(was) || (is && !caller_owns(is)))
+        return -EPERM;
+    if (caller_in_group(was->st_gid))
+        return 0;
+    return was->st_gid == (is ? is : &made)->st_gid && (!(was->st_mode & S_ISGID) || (is && is->st_mode == was->st_mode)) ? 0 : -EPERM;
+}
+
+static bool same_acl(int a, int b)
+{
+    static char values[2][XATTR_SIZE_MAX];
+    char path[FD_PATH_MAX];
+    const ssize_t n = getxattr(fd_path(a, path), ACL_ACCESS, values[0], XATTR_SIZE_MAX);
+    const ssize_t other = getxattr(fd_path(b, path), ACL_ACCESS, values[1], XATTR_SIZE_MAX);
+
+    return n == other && (n < 0 || memcmp(values[0], values[1], (size_t)n) == 0);
+}
+
+/*
+ * The current directory gets its attributes last, but the files that return must not lie in one that is more open than theirs was. Any
+ * error recurs then, and is reported.
+ */
 static void dir_restrict(struct run *x)
 {
     struct walk_level *l = walk_here(&x->walk);
-    char path[FD_PATH_MAX];
+    char path[FD_PATH_MAX], step[VERSION_STEP_MAX];
+    struct restore_limits limits;
     struct stat was, is;
     mode_t excess;
 
-    if (!is_real(x) || !l->has[SAVED] || fstat(l->fd[SAVED], &was) < 0 || fstat(l->fd[LIVE], &is) < 0)
+    if (!is_real(x) || !l->has[SAVED] || (l->marks & CREATED) || fstat(l->fd[SAVED], &was) < 0 || fstat(l->fd[LIVE], &is) < 0 ||
+        !caller_owns(&is))
         return;
     excess = is.st_mode & ~was.st_mode & (S_IRWXG | S_IRWXO);
-    if (excess && caller_owns(&is) && chmod(fd_path(l->fd[LIVE], path), is.st_mode & 07777 & ~excess) == 0)
+    if ((was.st_uid != is.st_uid || was.st_gid != is.st_gid || !same_acl(l->fd[SAVED], l->fd[LIVE])) &&
+        attributes_refusal(&was, &is, -1) == 0 && restore_limits_find(l->fd[LIVE], "", was.st_mode, &limits) == 0) {
+        (void)!version_attrs_copy(l->fd[SAVED], &was, l->fd[LIVE], &limits, step);
+        if (fstat(l->fd[LIVE], &is) == 0)
+            dir_unlock(x, l->fd[LIVE], &is);
         l->marks |= RESTRICTED;
+    } else if (excess && chmod(fd_path(l->fd[LIVE], path), is.st_mode & 07777 & ~excess) == 0) {
+        l->marks |= RESTRICTED;
+    }
 }
 
 static void enter(struct run *x, const char *name, int saved, int live, struct place *p, bool is_new)
@@ -451,20 +489,6 @@ static void dir_emptied(struct run *x, const char *name, uint64_t ino, unsigned 
     } else {
         run_changed(x, name, &x->r->deleted);
     }
-}
-
-/* Foresees the result of version_attrs_copy() for a directory. @is is NULL if it has yet to be created, in the directory @parent. */
-static int attributes_refusal(const struct stat *was, const struct stat *is, int parent)
-{
-    struct stat made;
-
-    if (!is && (fstat(parent, &made) < 0 || !(made.st_mode & S_ISGID)))
-        made.st_gid = getegid();
-    if (!caller_owns(was) || (is && !caller_owns(is)))
-        return -EPERM;
-    if (caller_in_group(was->st_gid))
-        return 0;
-    return was->st_gid == (is ? is : &made)->st_gid && (!(was->st_mode & S_ISGID) || (is && is->st_mode == was->st_mode)) ? 0 : -EPERM;
 }
 
 static void dir_attributes(struct run *x)

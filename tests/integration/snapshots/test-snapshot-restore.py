@@ -375,18 +375,20 @@ def database(_, d):
 def closed_first(c, d):
     """A directory that has been opened to others is closed again before a private file returns to it."""
     in_attrib, in_create = 0x4, 0x100
-    os.chmod(d, 0o700)
+    os.chmod(d, 0o750)
     write(d + '/secret', 'text')
     snapshot(d)
-    os.unlink(d + '/secret')
-    os.chmod(d, 0o755)
     libc = ctypes.CDLL(None)
-    with open(libc.inotify_init1(os.O_NONBLOCK), 'rb', buffering=0) as events:
-        assert libc.inotify_add_watch(events.fileno(), d.encode(), in_attrib | in_create) > 0
-        as_predicted(d, 's')
-        _, mask, _, name_length = struct.unpack_from('iIII', events.read(1 << 16))
-    assert mask & in_attrib and name_length == 0, mask
-    assert stat.S_IMODE(os.stat(d).st_mode) == 0o700 and read(d + '/secret') == 'text'
+    openings = [lambda: os.chmod(d, 0o755), lambda: os.setxattr(d, 'system.posix_acl_access', ACL)]
+    for open_up in openings + [lambda: os.chown(d, -1, 2002)] * (os.geteuid() == 0):
+        os.unlink(d + '/secret')
+        open_up()
+        with open(libc.inotify_init1(os.O_NONBLOCK), 'rb', buffering=0) as events:
+            assert libc.inotify_add_watch(events.fileno(), d.encode(), in_attrib | in_create) > 0
+            as_predicted(d, 's')
+            _, mask, _, name_length = struct.unpack_from('iIII', events.read(1 << 16))
+        assert mask & in_attrib and name_length == 0, mask
+        assert stat.S_IMODE(os.stat(d).st_mode) == 0o750 and read(d + '/secret') == 'text'
 
 
 def main():
