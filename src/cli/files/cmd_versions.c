@@ -239,6 +239,17 @@ static const char *active_journal(int dir, const char *path)
     return NULL;
 }
 
+static int describe_restore(const char *path, const struct file_version *one, bool json)
+{
+    char at[32];
+
+    if (json)
+        json_print_line(json_pack("{s:f}", "would_restore", (double)one->at / 1e9));
+    else
+        printf("Would restore %s to its version of %s\n", cli_quote(path), format_time(one->at, at));
+    return 0;
+}
+
 static int restore_from_bucket(const struct mount_history *v, const char *path, const struct file_version *one, bool json)
 {
     const struct version_place *it = one->it;
@@ -251,6 +262,8 @@ static int restore_from_bucket(const struct mount_history *v, const char *path, 
     if (it->is_marker)
         return cli_fail(v->cli, FAIL_NOT_FOUND, "%s: that is the delete marker of %s; choose an earlier version", cli_quote(path),
                         format_time(one->at, at));
+    if (dry_run)
+        return describe_restore(path, one, json);
     b.top = open(v->dirs[it->dir], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     r = b.top < 0 ? 1 : bucket_restore(&b);
     refusal = bucket_restore_refusal(r, &code);
@@ -323,6 +336,8 @@ static int restore(struct mount_history *v, const char *path, bool json)
     if (!history_keeps_current(&v->history))
         return cli_fail(cli, FAIL_REFUSED, "%s: the current version would be lost, because the trash is disabled for %s; rename the file "
                         "first, or see tercet trash keep", cli_quote(path), cli_quote(v->dir));
+    if (dry_run)
+        return describe_restore(path, one, json);
     r = restore_limits_find(v->fd, v->rest, S_IFREG | 0777, &v->limits);
     if (r == 0 && version_place_of(one)->snapshot)
         r = restore_limits_withhold(&v->limits, v->fd, one->at);
@@ -413,8 +428,8 @@ static int run(struct context *c)
         status = cli_time(c->cli, "time", wanted, CLI_TIME_UTC | CLI_TIME_END | CLI_TIME_PAST, &when) != 0
                      ? CLI_USAGE
                      : bucket_rewind(c->cli, &tree, path, when, dry_run, c->json);
-    else if (dry_run)
-        status = cli_usage_error(c->cli, "--dry-run requires --restore and a directory of a versioned bucket");
+    else if (dry_run && !wanted)
+        status = cli_usage_error(c->cli, "--dry-run requires --restore");
     else
         status = list_or_restore(&v, path, c->json);
     bucket_tree_close(&tree);

@@ -85,6 +85,7 @@ def deleted_versions(s):
         versions.append(upload(s.s3, '/dumps/a/db', b'%d' % night))
         times.append(moment())
     s.drop('/dumps/a/db', versions[0])
+    assert 'Would restore' in tercet('versions', path, '--restore=' + times[1], '--dry-run') and read(path) == '2'
     tercet('versions', path, '--restore=' + times[1])
     assert read(path) == '1'
     s.drop('/dumps/a/db', versions[1])
