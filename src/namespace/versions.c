@@ -21,7 +21,10 @@ struct file_version version_in_bucket(const struct version_item *it)
                                  .absent_to = it->attr.absent_to, .is_certain = it->has_attr, .size = it->attr.size, .mtime = it->time};
 }
 
-/* The inode that a truncate leaves is born at that moment, but its content is older. */
+/*
+ * The inode that a truncate leaves is born at that moment, but its content is older. In a bucket, an ordinary item has the time at which
+ * it got its name in `version_time`.
+ */
 struct file_version version_in_trash(const struct trash_item *it)
 {
     uint64_t since = it->btime == it->removed ? it->mtime : MAX(it->mtime, it->btime);
@@ -29,7 +32,7 @@ struct file_version version_in_trash(const struct trash_item *it)
     if (it->superseded)
         return version_in_bucket(&(struct version_item){.time = it->version_time, .superseded = it->superseded, .has_attr = true,
                                                         .attr.size = it->bytes});
-    return (struct file_version){.at = it->removed, .since = since, .size = it->bytes, .mtime = it->mtime};
+    return (struct file_version){.at = it->removed, .since = MAX(since, it->version_time), .size = it->bytes, .mtime = it->mtime};
 }
 
 void versions_keep_below(struct version_list_res *res, uint64_t dir_btime)

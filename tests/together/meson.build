@@ -12,8 +12,8 @@ cases = []
 foreach name : [
   'classes', 'eviction', 'expired-version', 'full-disk', 'killed-while-reading', 'locked-bucket', 'locked-files',
   'mapped-store', 'moved-directory', 'moved-journal', 'node-down', 'past-the-end', 'private-directory', 'recursive',
-  'refused-attributes', 'refused-tree-restore', 'refused-write', 'renamed-over-version', 'replace-after-restart',
-  'replicas', 'rollback-of-link', 'stale-size', 'takeover', 'trashed-links', 'versions',
+  'refused-attributes', 'refused-tree-restore', 'refused-write', 'renamed-over-version', 'renamed-over-marker', 'replace-after-restart',
+  'replicas', 'rollback-of-link', 'stale-size', 'takeover', 'trash-roundtrip', 'trashed-links', 'versions',
 ]
   cases += files('cases' / name + '.steps')
 endforeach

@@ -56,6 +56,7 @@ static struct inode *version_new(struct fsm *f, const struct inode *in, struct i
     struct inode *old = inode_new_like(f, in, in->ino);
 
     old->btime = f->now;
+    old->named = fsm_level(f) >= LEVEL_POSIX ? in->named : 0;
     old->epoch++;
     base_set(f, old, state, in->size);
     old->base.blocks = in->base.blocks;

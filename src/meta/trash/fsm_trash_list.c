@@ -13,6 +13,7 @@
  * whether the trash is in use, how large it is, and which inodes it holds.
  */
 #include "meta/trash/trash_int.h"
+#include "meta/versions/protected_tree.h"
 #include "namespace/trash_rule.h"
 
 #define ITEMS_MAX 1000u
@@ -354,6 +355,8 @@ static void add(struct looking *l, const struct fsm_trash *t, struct wire_str pa
                               .by = s ? copy_str(l->a, wire_str_of(s->shown)) : (struct wire_str){0}, .uid = in->uid, .mtime = in->mtime,
                               .btime = in->btime, .has_deleter = t->has_deleter, .deleter.uid = t->deleter.uid,
                               .superseded = t->superseded, .version_time = t->version_time, .hot_journal = t->hot_journal};
+    if (!t->superseded && protected_root(l->f, fsm_inode_get(l->f, t->dir))) /* Elsewhere, a later hard link may have set `named`. */
+        it->version_time = in->named;
     if (t->deleter.user.n)
         it->deleter.user = copy_str(l->a, t->deleter.user);
     if (S_ISREG(in->mode)) {
