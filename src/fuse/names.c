@@ -5,6 +5,7 @@
  */
 #include "fuse/fuse_internal.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -567,12 +568,27 @@ static void reply_label(void *arg, int status, const void *data, size_t len)
     reply_xattr(arg, status == -TC_E_NODATA ? -TC_E_OPNOTSUPP : status, data, len);
 }
 
+static void reply_absence(void *arg, int status, const struct tc_entry *entry)
+{
+    const struct attr *a = status < 0 ? NULL : &entry->attr;
+    char text[64];
+    const int n = a ? snprintf(text, sizeof text, "%" PRIu64 " %" PRIu64 " %" PRIu64, a->absent_from, a->absent_to, a->btime) : 0;
+
+    reply_xattr(arg, status, text, (size_t)n);
+}
+
 static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 {
     struct fop *op;
 
     if (strcmp(name, TERCET_XATTR_CLUSTER) == 0) {
         cluster_info_reply(req, size);
+        return;
+    }
+    if (strcmp(name, XATTR_S3_ABSENCE) == 0) {
+        op = fop_new(req, ino);
+        op->size = size;
+        op->call = tc_getattr(op->m->client, op->ino, reply_absence, op);
         return;
     }
     name = s3_xattr_unalias(name);

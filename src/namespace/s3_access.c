@@ -22,11 +22,11 @@ struct s3_limits s3_limits_of(uint32_t mode, bool has_public_read, bool has_priv
                               .withheld = closed ? ~mode & (S_IRWXG | S_IRWXO) : 0};
 }
 
-uint64_t s3_newest_grant(struct s3_grant_times times)
+uint64_t s3_grant_within(struct s3_grant_times times, uint64_t from, uint64_t to)
 {
-    const uint64_t granted = MAX(times.acl, times.policy);
+    const uint64_t acl = times.acl ? MAX(times.acl, times.unblocked) : 0, policy = times.policy ? MAX(times.policy, times.unblocked) : 0;
 
-    return granted ? MAX(granted, times.unblocked) : 0;
+    return MAX(from < acl && acl <= to ? acl : 0, from < policy && policy <= to ? policy : 0);
 }
 
 /* Returns the offset of the first line that begins with @start, or @len. */
@@ -90,8 +90,8 @@ size_t s3_record_limit(char *text, size_t len, size_t size, const struct s3_limi
 
 const char *s3_xattr_unalias(const char *name)
 {
-    static const char *const readable[] = {XATTR_S3_BUCKET_ACL, S3_SEAL_PREFIX "acl", S3_SEAL_PREFIX "policy",
-                                           S3_SEAL_PREFIX "public-access-block"};
+    static const char *const readable[] = {XATTR_S3_BUCKET_ACL, S3_SETTING_PREFIX "object-acls", S3_SEAL_PREFIX "acl",
+                                           S3_SEAL_PREFIX "policy", S3_SEAL_PREFIX "public-access-block"};
     const bool is_alias = strncmp(name, S3_ALIAS_PREFIX, strlen(S3_ALIAS_PREFIX)) == 0;
 
     for (size_t i = 0; is_alias && i < ARRAY_SIZE(readable); i++) {

@@ -12,10 +12,12 @@
 #define XATTR_S3_BUCKET_ACL S3_SETTING_PREFIX "acl"
 #define S3_ALIAS_PREFIX "system.tercet.s3." /* Every user of a mount can read the ACL and the seals by these unlisted names. */
 #define XATTR_S3_BUCKET_ACL_ALIAS S3_ALIAS_PREFIX "acl"
+#define XATTR_S3_ABSENCE S3_ALIAS_PREFIX "absence" /* A mount answers with "ABSENT_FROM ABSENT_TO BTIME" of the inode. */
 #define XATTR_S3_RECORD "user.tercet.s3"
 #define XATTR_S3_PRIVATE XATTR_S3_RECORD ".private"
 #define S3_WITHHELD "withheld " /* and a time, in the field "acl" of a record */
 #define S3_WITHHELD_LINE_MAX 40
+#define S3_RESTORED_PREFIX ".tercet-restored-" /* The file API restores under such a name first. It is never public. */
 
 /* What the present file or directory imposes on the version that replaces it. The zero value imposes nothing. */
 struct s3_limits {
@@ -34,8 +36,8 @@ struct s3_grant_times {
 struct s3_limits s3_limits_of(uint32_t mode, bool has_public_read, bool has_private, bool in_public_bucket);
 /* Removes the ACL public-read from the text of a record, in place. Returns the new length. */
 size_t s3_record_withdraw(char *text, size_t len);
-/* The time of the newest grant, or 0. A grant that a block had suspended counts from the end of that. */
-uint64_t s3_newest_grant(struct s3_grant_times times);
+/* The time of the newest grant after @from and not after @to, or 0. A grant that a block had suspended counts from the end of that. */
+uint64_t s3_grant_within(struct s3_grant_times times, uint64_t from, uint64_t to);
 /* The time in the field "acl" of a record, or 0 if that does not withhold the object. */
 uint64_t s3_acl_withheld_until(const char *value);
 /* The same for the text of a whole record. */

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "cli/files/bucket.h"
+#include "cli/files/restore_limits.h"
 #include "cli/files/trash.h"
 #include "cli/files/tree_walk.h"
 #include "cli/progress.h"
@@ -45,7 +46,7 @@ struct rewind {
     struct key *keys; /* in ascending order */
     size_t n_keys;
     struct tree_walk walk;
-    uint64_t restored, deleted, unchanged, closed;
+    uint64_t restored, deleted, unchanged, closed, withheld;
     json_t *problems, *changes; /* NULL without --json */
     uint64_t n_problems;
 };
@@ -331,6 +332,7 @@ static void keys_restore(struct rewind *w)
         else
             changed(w, k->name, &w->restored);
         w->closed += r == 0 && b.res.closed;
+        w->withheld += r == 0 && !w->dry_run && restore_limits_find_withheld(b.top, k->name);
     }
     bucket_restore_fini(&b);
 }
@@ -358,6 +360,8 @@ static void outcome_print(struct rewind *w, const char *path)
     if (w->closed)
         cli_note(w->cli, "%" PRIu64 " restored file%s got a stricter mode or ACL, to stay as private as before", w->closed,
                  plural(w->closed));
+    if (w->withheld)
+        cli_note(w->cli, "%" PRIu64 " restored %s " WITHHELD_NOTE, w->withheld, w->withheld == 1 ? "file is" : "files are");
 }
 
 static int rewind_run(struct rewind *w, const char *path)

@@ -187,7 +187,7 @@ static bool replace_in_place(struct mount_history *v, const char *path, const st
     r = trash_ask_change(v->fd, &req, &res);
     if (r == -TC_E_OPNOTSUPP || r == -TC_E_VERSION || r == -TC_E_EXIST || r == -TC_E_NOENT || r == -TC_E_PERM)
         return false;
-    *ret_status = r ? mount_report_error(v->cli, "snapshot lists", path, r) : keep_private(v, v->rest);
+    *ret_status = r ? mount_report_error(v->cli, "snapshot lists", path, r) : 0;
     return true;
 }
 
@@ -253,6 +253,12 @@ static int describe_restore(const char *path, const struct file_version *one, bo
     return 0;
 }
 
+static void note_withheld(const struct mount_history *v, const char *path)
+{
+    if (restore_limits_find_withheld(v->fd, v->rest))
+        cli_note(v->cli, "%s is " WITHHELD_NOTE, cli_quote(path));
+}
+
 static int restore_from_bucket(const struct mount_history *v, const char *path, const struct file_version *one, bool json)
 {
     const struct version_place *it = one->it;
@@ -282,6 +288,8 @@ static int restore_from_bucket(const struct mount_history *v, const char *path, 
                version_id_format(b.res.id, text));
     if (r == 0 && b.res.closed)
         cli_note(v->cli, "%s got a stricter mode or ACL than that version had, to stay as private as before", cli_quote(path));
+    if (r == 0)
+        note_withheld(v, path);
     close_fd(&b.top);
     bucket_restore_fini(&b);
     return r;
@@ -342,18 +350,17 @@ static int restore(struct mount_history *v, const char *path, bool json)
     if (dry_run)
         return describe_restore(path, one, json);
     r = restore_limits_find(v->fd, v->rest, S_IFREG | 0777, &v->limits);
-    if (r == 0 && version_place_of(one)->snapshot)
-        r = restore_limits_withhold(&v->limits, v->fd, one->at);
+    saved = version_place_of(one)->snapshot ? mount_history_path(v, one->it) : NULL;
+    if (r == 0 && saved)
+        r = restore_limits_withhold(&v->limits, v->fd, saved, one->at);
     if (r < 0)
         return cli_fail_on(cli, path, -r);
-    /* In place, the version would have its own ACL and mode for a moment. */
-    if (!there || v->limits.object.is_private || v->limits.object.withheld || v->limits.object.withheld_until ||
-        !replace_in_place(v, path, one->it, &r))
+    if (!there || !restore_limits_allow_in_place(&v->limits, v->fd, saved) || !replace_in_place(v, path, one->it, &r))
         r = bring_back(v, path, one);
-    if (r == 0)
+    if (r == 0) {
         keep_in_bucket(v, path);
-    if (r == 0 && restore_limits_withheld_note(&v->limits, path))
-        cli_note(cli, "%s %s", cli_quote(path), restore_limits_withheld_note(&v->limits, path));
+        note_withheld(v, path);
+    }
     saved = mount_history_path(v, one->it);
     journal = r == 0 && saved ? active_journal(AT_FDCWD, saved) : NULL;
     if (journal)

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <ftw.h>
 #include <limits.h>
 #include <string.h>
 #include <sys/xattr.h>
@@ -67,16 +68,6 @@ static int read_grant_times(const char *path, struct s3_grant_times *out)
     return r < 0 || !(out->acl || out->policy) ? r : read_seal_time(path, S3_ALIAS_PREFIX "seal.public-access-block", &out->unblocked);
 }
 
-static int note_newest_grant(const char *path, void *arg)
-{
-    struct s3_grant_times times = {0};
-    uint64_t *newest = arg;
-    int r = read_grant_times(path, &times);
-
-    *newest = MAX(*newest, s3_newest_grant(times));
-    return r;
-}
-
 static int has_grant_of_unknown_age(const char *path, void *arg TC_UNUSED)
 {
     struct s3_grant_times times = {0};
@@ -138,29 +129,172 @@ int restore_limits_find(int dir, const char *name, mode_t saved_mode, struct res
     return is_private < 0 ? is_private : MIN(in_bucket, 0);
 }
 
-int restore_limits_withhold(struct restore_limits *l, int dir, uint64_t saved_at)
+/* ---- grants and absences ---- */
+
+struct absence {
+    uint64_t from, to, btime;
+};
+
+/* What a directory and those above it have. It is kept for the next call, because a rollback asks for each file of a directory. */
+struct ancestry {
+    dev_t dev;
+    ino_t ino;
+    bool is_granted, has_object_acls;
+    struct s3_grant_times *grants;
+    struct absence *absences;
+    size_t n_grants, n_absences;
+};
+
+static int read_absence(const char *path, struct absence *out)
 {
-    static struct {
-        dev_t dev;
-        ino_t ino;
-        uint64_t granted;
-    } last; /* A rollback asks for each file of a directory. */
+    char text[64] = "", *end;
+
+    if (getxattr(path, XATTR_S3_ABSENCE, text, sizeof text - 1) < 0 && errno != ENODATA && errno != EOPNOTSUPP)
+        return -errno;
+    out->from = strtoull(text, &end, 10);
+    out->to = strtoull(end, &end, 10);
+    out->btime = strtoull(end, NULL, 10);
+    return 0;
+}
+
+static int note_absence(const char *path, void *arg)
+{
+    struct ancestry *a = arg;
+    struct absence one = {0};
+    const int r = read_absence(path, &one);
+
+    if (one.to) {
+        a->absences = array_grow(a->absences, a->n_absences, sizeof(*a->absences));
+        a->absences[a->n_absences++] = one;
+    }
+    return r;
+}
+
+static int note_grants(const char *path, void *arg)
+{
+    const char *object_acls = geteuid() == 0 ? S3_SETTING_PREFIX "object-acls" : S3_ALIAS_PREFIX "object-acls";
+    struct ancestry *a = arg;
+    struct s3_grant_times times = {0};
+    const int r = read_grant_times(path, &times);
+
+    if (times.acl || times.policy) {
+        a->grants = array_grow(a->grants, a->n_grants, sizeof(*a->grants));
+        a->grants[a->n_grants++] = times;
+    }
+    a->is_granted = a->is_granted || a->n_grants || has_grant_of_unknown_age(path, NULL);
+    a->has_object_acls = a->has_object_acls || getxattr(path, object_acls, NULL, 0) >= 0;
+    return r;
+}
+
+static int ancestry_load(struct ancestry *a, const char *dir, int (*visit)(const char *path, void *arg))
+{
+    struct stat st;
+    int r;
+
+    if (stat(dir, &st) < 0)
+        return -errno;
+    if (st.st_dev == a->dev && st.st_ino == a->ino)
+        return 0;
+    free(a->grants);
+    free(a->absences);
+    *a = (struct ancestry){.dev = st.st_dev};
+    r = visit_ancestors(AT_FDCWD, dir, st.st_dev, visit, a);
+    a->ino = r == 0 ? st.st_ino : 0;
+    return r;
+}
+
+static struct ancestry destination; /* only its grants */
+
+static int destination_load(int dir)
+{
+    char path[FD_PATH_MAX];
+
+    return ancestry_load(&destination, fd_path(dir, path), note_grants);
+}
+
+static uint64_t grant_within(uint64_t from, uint64_t to)
+{
+    uint64_t newest = 0;
+
+    for (size_t i = 0; i < destination.n_grants; i++)
+        newest = MAX(newest, s3_grant_within(destination.grants[i], from, to));
+    return newest;
+}
+
+/* Finds the newest grant of the destination at whose time the file @path was absent, alone or with a directory. @path has a slash. */
+static int find_missed_grant(const char *path, uint64_t *out)
+{
+    static struct ancestry source;
+    char *dir = tc_asprintf("%.*s", (int)(strrchr(path, '/') + 1 - path), path);
+    struct absence own = {0};
+    int r = ancestry_load(&source, dir, note_absence);
+
+    free(dir);
+    r = r < 0 ? r : read_absence(path, &own);
+    *out = grant_within(own.from, own.to);
+    for (size_t i = 0; i < source.n_absences; i++) {
+        if (own.btime <= source.absences[i].to)
+            *out = MAX(*out, grant_within(source.absences[i].from, source.absences[i].to));
+    }
+    return r;
+}
+
+int restore_limits_withhold(struct restore_limits *l, int dir, const char *saved, uint64_t saved_at)
+{
+    int r = destination_load(dir);
+    uint64_t granted = grant_within(saved_at, UINT64_MAX);
+
+    if (r == 0 && !granted && destination.n_grants)
+        r = find_missed_grant(saved, &granted);
+    l->withholds = granted != 0;
+    l->object.withheld_until = MAX(l->object.withheld_until, granted);
+    return r;
+}
+
+bool restore_limits_is_granted(int dir)
+{
+    return destination_load(dir) < 0 || destination.is_granted;
+}
+
+static int is_withheld(const char *path, const struct stat *st, int type, struct FTW *at TC_UNUSED)
+{
+    uint64_t missed = 0;
+
+    return type == FTW_F && S_ISREG(st->st_mode) && !has_public_read(path) &&
+           (grant_within(0, withheld_until(path)) || (find_missed_grant(path, &missed) == 0 && missed));
+}
+
+bool restore_limits_find_withheld(int dir, const char *name)
+{
+    char *path = tc_asprintf("/proc/self/fd/%d/%s", dir, name);
+    struct stat st;
+    bool found = lstat(path, &st) == 0;
+    char *in = tc_asprintf("%.*s", (int)(found && S_ISDIR(st.st_mode) ? strlen(path) : (size_t)(strrchr(path, '/') - path)), path);
+
+    found = found && ancestry_load(&destination, in, note_grants) == 0 && destination.n_grants &&
+            nftw(path, is_withheld, 16, FTW_PHYS | FTW_MOUNT) == 1;
+    free(in);
+    free(path);
+    return found;
+}
+
+/* ---- imposing the limits ---- */
+
+bool restore_limits_allow_in_place(const struct restore_limits *l, int dir, const char *saved)
+{
+    const struct s3_limits *o = &l->object;
     struct stat st;
 
-    if (fstat(dir, &st) < 0)
-        return -errno;
-    if (st.st_dev != last.dev || st.st_ino != last.ino) {
-        uint64_t granted = 0;
-        int r = visit_ancestors(dir, ".", st.st_dev, note_newest_grant, &granted);
-
-        if (r < 0)
-            return r;
-        last = (typeof(last)){st.st_dev, st.st_ino, granted};
-    }
-    l->withholds = last.granted > saved_at;
-    if (l->withholds)
-        l->object.withheld_until = MAX(l->object.withheld_until, last.granted);
-    return 0;
+    if (!saved)
+        return !o->is_private && !o->withheld && !o->withheld_until &&
+               (!o->not_public || (destination_load(dir) == 0 && !destination.has_object_acls));
+    if (lstat(saved, &st) < 0 || (st.st_mode & o->withheld))
+        return false;
+    if (!S_ISREG(st.st_mode))
+        return true;
+    if (has_public_read(saved))
+        return !o->not_public;
+    return o->withheld_until <= withheld_until(saved) && (!o->is_private || has_xattr(saved, XATTR_S3_PRIVATE) == 1);
 }
 
 int restore_limits_prepare(const struct restore_limits *l, int fd)
@@ -252,13 +386,6 @@ const char *restore_limits_exposure(int live, bool is_top)
     return NULL;
 }
 
-const char *restore_limits_withheld_note(const struct restore_limits *l, const char *path)
-{
-    return l->withholds && (l->object.not_public || !has_public_read(path))
-               ? "is withheld from unsigned S3 requests, because the bucket's ACL or policy is newer; put that again to publish it"
-               : NULL;
-}
-
 const char *restore_limits_note(const struct restore_limits *l, int saved, const struct stat *was, int live)
 {
     char path[FD_PATH_MAX];
@@ -273,5 +400,5 @@ const char *restore_limits_note(const struct restore_limits *l, int saved, const
         return "was deleted, and returns without the S3 ACL public-read; set that again if it still applies";
     if (was_public ? l->object.not_public : l->object.is_private && has_xattr(path, XATTR_S3_PRIVATE) == 0)
         return "keeps its present S3 ACL, because the earlier one could make it public";
-    return restore_limits_withheld_note(l, path);
+    return l->withholds && (l->object.not_public || !was_public) ? "is " WITHHELD_NOTE : NULL;
 }

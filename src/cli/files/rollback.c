@@ -54,6 +54,15 @@ const char *run_path(struct run *x, const char *name)
     return kept;
 }
 
+int run_nearest_live(const struct run *x)
+{
+    const struct walk_level *l = walk_here(&x->walk);
+
+    while (l > x->walk.levels && l->fd[LIVE] < 0)
+        l--;
+    return l->fd[LIVE] < 0 ? x->r->live : l->fd[LIVE];
+}
+
 void run_problem(struct run *x, const char *name, const char *what, int err)
 {
     if (x->walk.depth)
@@ -263,14 +272,17 @@ static void enter(struct run *x, const char *name, int saved, int live, struct p
     settings_enter(x, is_new);
 }
 
-/* Moves the directory @p back to @name. If that fails, it is no longer wanted: its content is then restored file by file. */
+/*
+ * Moves the directory @p back to @name. If that fails, it is no longer wanted: its content is then restored file by file. The same happens
+ * in a public bucket, where the move would publish whatever the directory contains now.
+ */
 static bool dir_move_back(struct run *x, struct place *p, const char *name)
 {
     struct stat st;
     int from = p->parent ? walk_open_place(&x->walk, p->parent, &st) : -1;
 
     p->wanted = from >= 0 && fstatat(from, p->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_ino == p->ino &&
-                caller_may_move(x, from, p->name, &st) &&
+                caller_may_move(x, from, p->name, &st) && !restore_limits_is_granted(run_nearest_live(x)) &&
                 (!is_real(x) || renameat2(from, p->name, here(x, LIVE), name, RENAME_NOREPLACE) == 0);
     if (p->wanted)
         settings_moved(x, from);

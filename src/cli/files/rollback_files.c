@@ -348,17 +348,26 @@ static int slot_fill(struct run *x, struct slot *s, int from_dir, const struct p
     return 0;
 }
 
-/* The limits for a file that is put into the slot. A dry run has not created the missing directories above that. */
+/* The caller frees it. */
+static char *saved_path(const struct run *x, const struct slot *s)
+{
+    char dir[FD_PATH_MAX];
+
+    return tc_asprintf("%s/%s", fd_path(here(x, SAVED), dir), s->name);
+}
+
+/* The limits for a file that is put into the slot. */
 static int slot_limits(struct run *x, const struct slot *s, struct restore_limits *out)
 {
-    const struct walk_level *l = walk_here(&x->walk);
-    int r = restore_limits_find(s->is && x->kind != PASS_PLAN ? l->fd[LIVE] : -1, s->name, s->was->st_mode, out);
+    int r = restore_limits_find(s->is && x->kind != PASS_PLAN ? here(x, LIVE) : -1, s->name, s->was->st_mode, out);
+    char *saved;
 
-    while (l > x->walk.levels && l->fd[LIVE] < 0)
-        l--;
     if (r < 0 || x->kind == PASS_PLAN || !S_ISREG(s->was->st_mode))
         return r;
-    return restore_limits_withhold(out, l->fd[LIVE] < 0 ? x->r->live : l->fd[LIVE], x->r->saved_at);
+    saved = saved_path(x, s);
+    r = restore_limits_withhold(out, run_nearest_live(x), saved, x->r->saved_at);
+    free(saved);
+    return r;
 }
 
 /* If the file in the slot is private, so becomes the existing file @name in @dir that is about to take its place. */
@@ -383,8 +392,9 @@ static bool move_back(struct run *x, struct slot *s, struct tracked *t)
     int from = walk_open_place(&x->walk, t->dir, &dir);
     bool found = from >= 0 && fstatat(from, t->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_ino == t->ino;
     bool same = found && is_unchanged(x, s->name, s->was, from, t->name, &st);
+    bool exposes = found && !same && restore_limits_is_granted(run_nearest_live(x)); /* It has content that the snapshot lacks. */
 
-    t->moved = found && caller_may_move(x, from, t->name, &st) && pass_on_privacy(x, s, from, t->name) == 0 &&
+    t->moved = found && !exposes && caller_may_move(x, from, t->name, &st) && pass_on_privacy(x, s, from, t->name) == 0 &&
                slot_fill(x, s, from, t->dir, t->name, t->path) == 0;
     if (t->moved)
         settings_moved(x, from);
@@ -468,6 +478,18 @@ static bool replace_in_place(struct run *x, const struct slot *s, uint64_t *ret_
     return done;
 }
 
+/* In place, the version would have its own ACL and mode for a moment. */
+static bool may_replace_in_place(const struct run *x, struct slot *s)
+{
+    char *saved = saved_path(x, s);
+    const bool allowed = restore_limits_allow_in_place(&s->limits, here(x, LIVE), saved);
+
+    free(saved);
+    if (!allowed)
+        (void)snprintf(s->step, sizeof(s->step), "keeping it private in S3 needs space for both versions");
+    return allowed;
+}
+
 static int replace(struct run *x, struct slot *s, uint64_t *ret_ino)
 {
     int r = replace_by_rename(x, s, ret_ino);
@@ -475,7 +497,7 @@ static int replace(struct run *x, struct slot *s, uint64_t *ret_ino)
     if ((r != -EDQUOT && r != -ENOSPC) || !s->is || s->stray || match_find(x, s->was->st_ino))
         return r;
     if (S_ISREG(s->was->st_mode) && S_ISREG(s->is->st_mode))
-        return replace_in_place(x, s, ret_ino) ? restore_limits_apply(&s->limits, here(x, LIVE), s->name) : r;
+        return may_replace_in_place(x, s) && replace_in_place(x, s, ret_ino) ? 0 : r;
     /* The name has changed its type, or holds no data. The plan has shown that the quota has room once the name is free. */
     if (r != -EDQUOT || unlinkat(here(x, LIVE), s->name, 0) < 0)
         return r;

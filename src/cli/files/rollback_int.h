@@ -80,6 +80,7 @@ void run_note_limits(struct run *x, const char *name, const struct stat *was, co
 char *run_spare_name(struct run *x, const char *name);
 /* Like walk_path(), but the result lasts until the end of the rollback. */
 const char *run_path(struct run *x, const char *name);
+int run_nearest_live(const struct run *x); /* The current live directory or, if a plan would create that, the nearest one above it. */
 bool caller_owns(const struct stat *st);
 bool caller_in_group(gid_t gid);
 /* Whether the caller may create and delete entries in the current live directory. */

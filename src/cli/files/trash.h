@@ -96,6 +96,7 @@ struct trash_report {
     uint64_t journals;     /* SQLite journals that stay in the trash because their database exists (namespace/trash_rule.h) */
     uint64_t missing;      /* the number of problems that were reported, each about something that was not restored */
     uint64_t left;         /* problems and unrestored entries; a deleted directory leaves the trash only if merging it adds none */
+    bool withheld;         /* A bucket's ACL or policy leaves out a restored file. */
     bool uncounted;        /* Part of what was restored is unreadable, so `files` and `bytes` omit it. */
     bool newest;           /* The servers are recent enough to restore the newest entry of each name in a tree themselves. */
     bool whole;            /* the last entry came back as it was deleted, in one piece, and its totals have been added */

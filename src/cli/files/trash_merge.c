@@ -22,6 +22,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/files/restore_limits.h"
 #include "cli/files/trash.h"
 #include "cli/progress.h"
 #include "common/base/json_any.h"
@@ -98,6 +99,7 @@ static int restore(struct trash *t, const struct trash_entry *e, int fd, const c
     if (r)
         return r;
     report->entries++;
+    report->withheld = report->withheld || restore_limits_find_withheld(fd, name);
     report->newest = res.newest;
     report->dismantled = res.id != 0;
     report->whole = e->whole && res.ino == e->ino;

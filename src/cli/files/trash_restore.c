@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "cli/files/bucket.h"
+#include "cli/files/restore_limits.h"
 #include "cli/files/trash.h"
 #include "cli/progress.h"
 
@@ -269,6 +270,9 @@ static void restore_path(struct restoring *r)
         r->report.bytes = MAX(r->report.bytes, r->entry->bytes);
     }
     check_bucket(r, restored && (merges || S_ISDIR(r->entry->mode)));
+    if (r->report.withheld)
+        cli_note(t->cli, "%s%s is " WITHHELD_NOTE, merges || (r->entry && S_ISDIR(r->entry->mode)) ? "at least one restored file in " : "",
+                 cli_quote(t->to ? t->to : r->path));
     if (restored && !t->json)
         print_outcome(r, merges || S_ISDIR(r->entry->mode));
 }

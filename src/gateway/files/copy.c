@@ -59,6 +59,18 @@ static int inherit_permissions(struct fiber *f, const struct node *copy, const s
     return r < 0 ? r : pathfs_setattr(f, &set);
 }
 
+/* Copying one file out of a snapshot is a way to restore it. */
+static int withhold(const struct transfer *t, struct s3_limits *limits)
+{
+    struct pathfs_path to;
+    int r;
+
+    if (!S_ISREG(t->source.mode))
+        return 0;
+    r = files_resolve(t->rq, t->to_path, PATHFS_PARENT, &to);
+    return r < 0 ? r : replacement_limits_withhold(t->rq, &to, t->from_path, limits);
+}
+
 static int rename_copy(struct transfer *t, uint64_t staging)
 {
     const struct pathfs_name source = t->move.from;
@@ -70,6 +82,7 @@ static int rename_copy(struct transfer *t, uint64_t staging)
         t->move.from = (struct pathfs_name){.dir = staging, .name = STAGED};
         r = inherit_permissions(t->rq->f, &copy, &t->move.target);
         r = r < 0 ? r : replacement_limits_find(t->rq, NULL, &t->move.target, &limits);
+        r = r < 0 ? r : withhold(t, &limits);
         r = r < 0 ? r : replacement_limits_apply(t->rq->f, copy.ino, &limits);
         r = r < 0 ? r : pathfs_move(t->rq->f, &t->move);
         t->move.from = source;

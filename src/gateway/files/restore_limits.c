@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/wire/schedule.h"
+#include "gateway/files/handlers.h"
 #include "gateway/home.h"
 #include "namespace/xattr_cache.h"
 
@@ -71,15 +72,48 @@ static int read_seal_time(struct fiber *f, const struct node *dir, const char *n
     return MIN(r, 0);
 }
 
-static int note_newest_grant(struct fiber *f, const struct node *dir, void *arg)
+/* A search for the newest grant within a period. */
+struct period {
+    uint64_t from, to, granted;
+};
+
+static int note_grant(struct fiber *f, const struct node *dir, void *arg)
 {
     struct s3_grant_times times = {0};
-    uint64_t *newest = arg;
+    struct period *p = arg;
     int r = read_seal_time(f, dir, S3_SEAL_PREFIX "acl", &times.acl);
 
     r = r < 0 ? r : read_seal_time(f, dir, S3_SEAL_PREFIX "policy", &times.policy);
     r = r < 0 ? r : read_seal_time(f, dir, S3_SEAL_PREFIX "public-access-block", &times.unblocked);
-    *newest = MAX(*newest, s3_newest_grant(times));
+    p->granted = MAX(p->granted, s3_grant_within(times, p->from, p->to));
+    return r;
+}
+
+/* A search for the newest grant above @at at whose time a file was absent, alone or with a directory. */
+struct missed {
+    struct request *rq;
+    const struct pathfs_path *at;
+    uint64_t btime, granted;
+};
+
+static int note_absence(struct fiber *f TC_UNUSED, const struct node *node, void *arg)
+{
+    struct missed *m = arg;
+    struct period p = {node->absent_from, node->absent_to, m->granted};
+    const int r = p.to && m->btime <= p.to ? visit_ancestors(m->rq, m->at, note_grant, &p) : 0;
+
+    m->granted = p.granted;
+    return r;
+}
+
+static int find_missed_grant(struct request *rq, const struct pathfs_path *at, const struct pathfs_path *file, uint64_t *out)
+{
+    struct missed m = {.rq = rq, .at = at};
+    int r = note_absence(rq->f, &file->node, &m);
+
+    m.btime = file->node.btime;
+    r = r < 0 ? r : visit_ancestors(rq, file, note_absence, &m);
+    *out = m.granted;
     return r;
 }
 
@@ -105,15 +139,67 @@ static int find_snapshot_time(struct fiber *f, uint64_t dir, const char *name, u
     return 0;
 }
 
-int replacement_limits_withhold(struct request *rq, const struct pathfs_path *at, const char *name, struct s3_limits *limits)
+/* The time of the snapshot that @path, which leads to @source, passes through. Leaves @out as it is if that is unknown. */
+static int find_source_time(struct fiber *f, const struct path *path, const struct pathfs_path *source, uint64_t *out)
 {
-    uint64_t granted = 0, saved = 0;
-    int r = visit_ancestors(rq, at, note_newest_grant, &granted);
+    unsigned live = source->depth;
 
-    r = r < 0 || !granted ? r : find_snapshot_time(rq->f, pathfs_parent(at)->ino, name, &saved);
-    if (granted > saved)
-        limits->withheld_until = MAX(limits->withheld_until, granted);
+    while (live > 0 && ino_is_view(source->dirs[live - 1].ino))
+        live--;
+    for (unsigned i = 0; live > 0 && i + 1 < path->n; i++) {
+        if (strcmp(path->names[i], SNAPSHOTS_NAME) == 0)
+            return find_snapshot_time(f, source->dirs[live - 1].ino, path->names[i + 1], out);
+    }
+    return 0;
+}
+
+int replacement_limits_withhold(struct request *rq, const struct pathfs_path *at, const struct path *from, struct s3_limits *limits)
+{
+    struct period newest = {.to = UINT64_MAX};
+    struct pathfs_path source;
+    uint64_t saved = 0, missed = 0;
+    int r = visit_ancestors(rq, at, note_grant, &newest);
+
+    if (r < 0 || !newest.granted)
+        return r;
+    r = files_resolve(rq, from, 0, &source);
+    r = r < 0 ? r : find_missed_grant(rq, at, &source, &missed);
+    if (r == 0 && ino_is_view(source.node.ino)) {
+        r = find_source_time(rq->f, from, &source, &saved);
+        missed = newest.granted > saved ? newest.granted : missed;
+    }
+    limits->withheld_until = MAX(limits->withheld_until, missed);
     return r;
+}
+
+/* The files in a directory are not examined. Any of them may have been deleted before a grant that is newer than the directory. */
+static int find_withholding_grant(struct request *rq, const struct pathfs_path *at, struct period *p)
+{
+    struct wire_str record = {0};
+    int r;
+
+    if (S_ISDIR(at->node.mode)) {
+        *p = (struct period){.from = at->node.btime, .to = UINT64_MAX};
+        r = note_grant(rq->f, &at->node, p);
+        return r < 0 ? r : visit_ancestors(rq, at, note_grant, p);
+    }
+    r = S_ISREG(at->node.mode) ? read_limited(rq->f, &at->node, &(struct s3_limits){.not_public = true}, &record) : 1;
+    if (r != 0)
+        return r;
+    p->to = s3_record_withheld_until(record.p, record.n);
+    r = find_missed_grant(rq, at, at, &p->granted);
+    return r < 0 || !p->to ? r : visit_ancestors(rq, at, note_grant, p);
+}
+
+json_t *replacement_report_withheld(struct request *rq, const struct path *path, json_t *report)
+{
+    struct period p = {0};
+    struct pathfs_path at;
+
+    if (files_resolve(rq, path, 0, &at) == 0 && find_withholding_grant(rq, &at, &p) == 0 && p.granted)
+        json_object_set_new(report, "withheld", json_string("the bucket's ACL or policy does not cover restored files that were absent "
+                                                            "when it was put; put it again to publish them"));
+    return report;
 }
 
 int replacement_limits_find(struct request *rq, const struct pathfs_path *at, const struct node *present, struct s3_limits *out)

@@ -46,7 +46,7 @@ static int replace_by_copy(struct request *rq, const struct path *path, const st
         return r;
     r = upload_publish(rq, temp, path, NULL, &p);
     if (r == 0)
-        exchange_empty(rq->x, p.replaced ? 204 : 201);
+        version_respond(rq, p.replaced, replacement_report_withheld(rq, path, json_object()));
     return r;
 }
 
@@ -54,6 +54,7 @@ int files_restore_version(struct request *rq, const struct path *path)
 {
     const char *name = exchange_argument(rq->x, "version"), *why;
     struct path *snapshot = files_own_path(rq->f, (struct path){0});
+    const struct path *saved;
     struct pathfs_path version, current;
     struct s3_limits limits = {.not_public = true}; /* for a deleted file */
     int r;
@@ -61,7 +62,8 @@ int files_restore_version(struct request *rq, const struct path *path)
     if (!path_parse(name ? name : "", snapshot, &why) || snapshot->n != 1)
         return exchange_error(rq->x, 400, "bad_version", "list the file's versions with ?versions",
                               "the parameter ?version is not a valid snapshot name");
-    r = files_resolve(rq, version_path(rq->f, path, snapshot->names[0]), 0, &version);
+    saved = version_path(rq->f, path, snapshot->names[0]);
+    r = files_resolve(rq, saved, 0, &version);
     if (r == -TC_E_NOENT)
         return exchange_error(rq->x, 404, "no_version", "list the file's versions with ?versions",
                               "that snapshot does not contain this file");
@@ -75,12 +77,12 @@ int files_restore_version(struct request *rq, const struct path *path)
     r = files_resolve(rq, path, PATHFS_OPTIONAL, &current);
     if (r < 0) {
         r = failure_is_temporary(r) ? r : files_resolve(rq, path, PATHFS_PARENT, &current);
-        r = r < 0 ? r : replacement_limits_withhold(rq, &current, snapshot->names[0], &limits);
+        r = r < 0 ? r : replacement_limits_withhold(rq, &current, saved, &limits);
         return r < 0 ? r : replace_by_copy(rq, path, &version.node, &limits);
     }
     r = upload_check_target(rq->x, &current.node);
     r = r < 0 || !current.node.ino ? r : replacement_limits_find(rq, &current, &current.node, &limits);
-    r = r < 0 ? r : replacement_limits_withhold(rq, &current, snapshot->names[0], &limits);
+    r = r < 0 ? r : replacement_limits_withhold(rq, &current, saved, &limits);
     if (r < 0 || limits.is_private || limits.withheld_until || (version.node.mode & limits.withheld) ||
         !replace_in_place(rq, &current, &version.node))
         return r < 0 ? r : replace_by_copy(rq, path, &version.node, &limits);

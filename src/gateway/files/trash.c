@@ -208,7 +208,7 @@ static int restore_over(struct request *rq, const struct pathfs_path *p, struct 
     struct node target, restored, now;
     int r = pathfs_probe(rq->f, 0, at.dir, at.name, &target);
 
-    snprintf(beside, sizeof beside, ".tercet-restored-%016" PRIx64, env_random(rq->files->fs.env));
+    snprintf(beside, sizeof beside, S3_RESTORED_PREFIX "%016" PRIx64, env_random(rq->files->fs.env));
     r = r < 0 ? r : upload_check_target(rq->x, &target);
     r = r < 0 ? r : replacement_limits_find(rq, p, &target, &limits);
     r = r < 0 ? r : restore(rq, at, beside, report);
@@ -251,6 +251,6 @@ int files_restore_deleted(struct request *rq, const struct path *path)
     }
     r = r < 0 ? r : complete(rq, path, pathfs_last(&p), &protection);
     if (r == 0)
-        version_respond(rq, over, json_incref(report));
+        version_respond(rq, over, replacement_report_withheld(rq, path, json_incref(report)));
     return r;
 }

@@ -13,6 +13,7 @@
 #include "common/base/json_any.h"
 #include "common/wire/schedule.h"
 #include "gateway/files/protection.h"
+#include "gateway/files/restore_limits.h"
 #include "gateway/http/flags.h"
 #include "gateway/upload/upload.h"
 #include "namespace/history.h"
@@ -410,8 +411,11 @@ static int restore_located(struct request *rq, const struct path *path, struct v
     req.has_expect = expected_is_set(&req.expect);
     req.no_replace = !p.node.ino;
     r = pathfs_versioning(rq->f, req, files_user(rq), &res);
-    if (r == 0)
-        version_respond(rq, p.node.ino != 0, json_pack("{s:o*}", "permissions_reduced", res.closed ? json_true() : NULL));
+    if (r == 0) {
+        json_t *report = json_pack("{s:o*}", "permissions_reduced", res.closed ? json_true() : NULL);
+
+        version_respond(rq, p.node.ino != 0, json_incref(replacement_report_withheld(rq, path, request_own_json(rq, report))));
+    }
     return r == -TC_E_EXIST ? -TC_E_CHANGED : r;
 }
 

@@ -122,8 +122,9 @@ export const lockWarning = (p, isVersion) => p?.default_retention && (isVersion 
 
 // What a restore could not bring back.
 /** @param {RestoreReport} report */
-export const restoreWarnings = ({permissions_reduced: reduced, protections_lost: protections, quotas_lost: quotas}) => [
+export const restoreWarnings = ({permissions_reduced: reduced, protections_lost: protections, quotas_lost: quotas, withheld}) => [
   reduced && 'Its permissions were reduced, so that the restore does not make it readable by more people.',
+  !!withheld && 'The bucket was made public later, which does not cover restored files. To publish them, put its ACL or policy again.',
   !!protections && `${plural(protections, 'directory is', 'directories are')} no longer versioned or write-once.`,
   !!quotas && `${plural(quotas, 'directory has', 'directories have')} no quota any more.`,
 ].filter(text => text);

@@ -138,7 +138,7 @@ interface Protection {
 interface FileLock {mode: string | null, until: string | null, legal_hold: boolean}
 interface ProtectedBucket {name: string, href: string, protection: Protection}
 interface DeletedObject {name: string, href: string, deleted: string, version_id?: string, size?: number, mtime?: string}
-interface RestoreReport {permissions_reduced?: boolean, protections_lost?: number, quotas_lost?: number}
+interface RestoreReport {permissions_reduced?: boolean, protections_lost?: number, quotas_lost?: number, withheld?: string}
 interface Entry extends Previewable {type: string, mtime: string, lock?: FileLock, protection?: Protection}
 interface Listing {
   address?: string, entries?: Entry[], partial?: boolean, readOnly?: boolean, busy?: boolean, searched?: boolean, at?: number,

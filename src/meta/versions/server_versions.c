@@ -7,13 +7,13 @@
 #include "meta/versions/protected_tree.h"
 #include "meta/versions/versions.h"
 
-/* Finds an active gateway that does not support versions. Gateways of all releases are named HOST:gateway:ADDRESS. */
-static int old_gateway(struct meta_server *s, struct fsm_session *out)
+/* Finds an active gateway that does not support the feature level @level. Gateways of all releases are named HOST:gateway:ADDRESS. */
+static int old_gateway(struct meta_server *s, uint32_t level, struct fsm_session *out)
 {
     int r = 0;
 
     for (const struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
-        if (x->level >= LEVEL_BOUNDED || session_silent(s, x) || !fsm_session(s->fsm, x->lease.id, out) || !out->client ||
+        if (x->level >= level || session_silent(s, x) || !fsm_session(s->fsm, x->lease.id, out) || !out->client ||
             !strstr(out->client, ":gateway:"))
             continue;
         if (x->level > LEVEL_SLEEP)
@@ -29,7 +29,7 @@ static int refusal(struct meta_server *s, const struct versioning_req *req)
     uint64_t ino;
 
     if (req->op == VERSIONING_SET) {
-        int r = old_gateway(s, &(struct fsm_session){0});
+        int r = old_gateway(s, LEVEL_BOUNDED, &(struct fsm_session){0});
 
         return r < 0 ? r : level_ask(s, LEVEL_BOUNDED);
     }
@@ -119,10 +119,14 @@ void versions_status(struct meta_server *s, struct meta_status *d)
     struct status_problem *p;
     struct fsm_session gateway;
 
-    if (old_gateway(s, &gateway) != -TC_E_OPNOTSUPP || !fsm_has_versioned_trees(s->fsm))
+    if (old_gateway(s, LEVEL_BOUNDED, &gateway) == -TC_E_OPNOTSUPP && fsm_has_versioned_trees(s->fsm))
+        p = problem_add(d, PROBLEM_CLIENT_OLD_VERSION, 0, "uploads through %s get no versions and no locks, because it runs an older "
+                        "release", gateway.client);
+    else if (fsm_level(s->fsm) >= LEVEL_POSIX && old_gateway(s, LEVEL_POSIX, &gateway) == -TC_E_OPNOTSUPP)
+        p = problem_add(d, PROBLEM_CLIENT_OLD_VERSION, 0, "%s runs an older release, so it can publish restored S3 objects, and newer "
+                        "gateways disable the bucket settings that it changes", gateway.client);
+    else
         return;
-    p = problem_add(d, PROBLEM_CLIENT_OLD_VERSION, 0, "uploads through %s get no versions and no locks, because it runs an older release",
-                    gateway.client);
     p->cure = "upgrade or stop the gateway";
     p->subject.name = status_client_name(d, &gateway);
     p->severity = SEVERITY_WARNING;

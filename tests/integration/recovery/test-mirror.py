@@ -440,7 +440,7 @@ def edited_files(c):
     assert 'daily' not in c.ask('snapshot', 'schedule', source)
     with open(path, 'w', encoding='utf-8-sig', newline='\r\n') as f:  # as Windows saves it
         f.write(text + '\n\n')
-    c.tercet('mirror', 'settings', path, source)
+    assert 'S3 buckets stay inactive' in c.tercet('mirror', 'settings', path, source).stdout
     assert c.ask('snapshot', 'schedule', source)['daily'] == 7
 
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests that editing, copying and restoring files neither publishes S3 objects nor activates lifecycle rules."""
+import errno
 import json
 import os
 import shutil
@@ -10,7 +11,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import suite
-from cluster import Cluster, need_fuse, need_root, program, wait_until
+from cluster import Cluster, may_fail_with, need_fuse, need_root, program, wait_until
 from s3 import Client, Rig, S3Gateway
 from s3_settings import PUBLIC_DIR, put_setting
 from s3_versions import mark_deleted, on_version, set_versioning, upload as upload_version
@@ -367,7 +368,7 @@ def withheld_from_a_snapshot(r: Rig) -> None:
                    'mkdir -m 700 closed; chown 1000 closed; mv moved closed')
         r.a.put(f'/{bucket}/replaced', b'harmless')
         grant(r, bucket, kind)
-        assert r.gateways[0].request('POST', f'/files/s3/{bucket}/http?version=before')[0] == 201
+        assert http_withholds(r, f'{bucket}/http?version=before')
         output = subprocess.run(['sh', '-ec', '"$0" versions versions --restore=before; "$0" snapshot restore . before', tercet], cwd=top,
                                 user=1000, group=1000, check=True, timeout=120, stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout
         assert output.count(b'is withheld') == 4 and public(r, bucket) == ['kept'], output
@@ -389,11 +390,10 @@ def withheld_from_the_trash(r: Rig) -> None:
         shell(top, 'rm -r cli http tree versions')
         grant(r, bucket, kind)
         r.a.delete(f'/{bucket}/later')
-        for name in 'cli', 'later', 'tree':
-            r.cluster.tercet('trash', 'restore', f'{top}/{name}')
-        assert r.gateways[0].request('POST', f'/files/s3/{bucket}/http?restore')[0] < 300
+        assert [withholds(r, 'trash', 'restore', f'{top}/{name}') for name in ('cli', 'later', 'tree')] == [True, False, True]
+        assert http_withholds(r, f'{bucket}/http?restore')
         when = json.loads(r.cluster.tercet('versions', '--json', top + '/versions').stdout)[0]['when']
-        r.cluster.tercet('versions', top + '/versions', time.strftime('--restore=%Y-%m-%d %H:%M:%S', time.gmtime(when)))
+        assert withholds(r, 'versions', top + '/versions', time.strftime('--restore=%Y-%m-%d %H:%M:%S', time.gmtime(when)))
         r.a.put(f'/{bucket}/tree/d/new')
         check_withheld(r, bucket, kind, ['later', 'tree/d/new'], keys)
 
@@ -410,9 +410,108 @@ def withheld_from_the_history(r: Rig) -> None:
     r.a.request('DELETE', '/history', query={'publicAccessBlock': ''}).expect(204)
     r.a.delete('/history/later')
     on_version(r.a, 'DELETE', '/history/marker', markers['marker']).expect(204)
-    for key in 'deleted', 'replaced', 'later':
-        r.cluster.tercet('versions', f'{top}/{key}', '--restore=' + first[key])
+    assert [withholds(r, 'versions', f'{top}/{key}', '--restore=' + first[key]) for key in ('deleted', 'later')] == [True, False]
+    assert http_withholds(r, 'history/replaced?version_id=' + first['replaced'])
     check_withheld(r, 'history', 'policy', ['later'], keys)
+
+
+@suite.case
+def withheld_from_a_rewind(r: Rig) -> None:
+    top = r.bucket('rewound')
+    set_versioning(r.a, 'rewound').expect()
+    r.a.put('/rewound/d/f', b'secret')
+    when = int(time.time())
+    wait_until('that second is over', lambda: time.time() > when + 1.1)
+    r.a.delete('/rewound/d/f')
+    grant(r, 'rewound', 'acl')
+    assert withholds(r, 'versions', top, time.strftime('--restore=%Y-%m-%d %H:%M:%S', time.gmtime(when)))
+    assert r.b.keys('rewound') == ['d/f'] and not public(r, 'rewound')
+
+
+@suite.case
+def withheld_again(r: Rig) -> None:
+    """What came from the trash stays withheld when it is restored from a snapshot that is newer than the grant."""
+    top = r.bucket('twice-over')
+    keys = [directory + name for directory in ('', 'x/d/') for name in ('copy', 'http', 'rollback', 'versions')]
+    shell(top, 'mkdir -p x/d; echo secret | tee >kept ' + ' '.join(keys))
+    assert r.gateways[0].request('DELETE', '/files/s3/twice-over/x?recursive')[0] == 204
+    shell(top, 'rm ' + ' '.join(keys[:4]))
+    grant(r, 'twice-over', 'policy')
+    assert http_withholds(r, 'twice-over/x?restore') and withholds(r, 'trash', 'restore', *(f'{top}/{key}' for key in keys[:4]))
+    shell(top, 'touch x/d/new; mkdir .snapshots/later; rm kept x/d/new ' + ' '.join(keys))
+    for at in '', 'x/d/':
+        assert withholds(r, 'versions', f'{top}/{at}versions', '--restore=later')
+        assert http_withholds(r, f'twice-over/{at}http?version=later')
+        assert r.gateways[0].request('COPY', f'/files/s3/twice-over/.snapshots/later/{at}copy',
+                                     Destination=f'/files/s3/twice-over/{at}copy')[0] == 201
+    assert not public(r, 'twice-over') and not http_withholds(r, 'twice-over/kept?version=later')
+    assert withholds(r, 'snapshot', 'restore', top, 'later')
+    check_withheld(r, 'twice-over', 'policy', ['kept', 'x/d/new'], keys)
+
+
+@suite.case
+def moved_directories(r: Rig) -> None:
+    """A rollback of the directory above the bucket also finds what was moved out of it."""
+    top, keys = r.bucket('parent'), ['open/a/d/f', 'open/a/f', 'open/b/f']
+    shell(top, 'mkdir -p open/a/d open/b closed; touch open/kept ' + ' '.join(keys))
+    shell(r.mount + '/s3', 'mkdir .snapshots/moved .outside; mv parent/open/a parent/closed; mv parent/open/b .outside')
+    grant(r, 'parent', 'policy', 'open/*')
+    plan, done = (json.loads(r.cluster.tercet('snapshot', 'restore', '--json', *options, r.mount + '/s3', 'moved').stdout)
+                  for options in (['--dry-run'], []))
+    assert plan['moved'] == done['moved'] == len(keys), (plan['moved'], done['moved'])
+    assert public(r, 'parent') == ['open/kept']
+    grant(r, 'parent', 'policy', 'open/*')
+    assert public(r, 'parent') == [*keys, 'open/kept']
+    os.rmdir(r.mount + '/s3/.snapshots/moved')
+
+
+@suite.case
+def full_quota(r: Rig) -> None:
+    """A version that has to be made private is not put in place, which would publish it for a moment."""
+    top, old, new = r.bucket('full'), bytes(100000), b'x' * 100000
+    acls = {'kept': ('public-read', 'public-read'), 'revoked': ('public-read', 'private'), 'withheld': ('', '')}
+    for key, (acl, _) in acls.items():
+        r.a.put('/full/' + key, old, x_amz_acl=acl)
+    os.mkdir(top + '/.snapshots/before')
+    for key, (_, acl) in acls.items():
+        r.a.put('/full/' + key, new, x_amz_acl=acl)
+    grant(r, 'full', 'acl')
+    r.cluster.tercet('quota', 'set', top, '--bytes=310000')
+    for key in 'revoked', 'withheld':
+        assert r.cluster.tercet('versions', f'{top}/{key}', '--restore=before', check=False).returncode == 1
+    result = r.cluster.tercet('snapshot', 'restore', top, 'before', check=False)
+    assert result.returncode == 1 and result.stdout.count('needs space for both') == 2, result
+    assert [r.b.get('/full/' + key) for key in acls] == [old, new, new]
+
+
+@suite.case
+def temporary_names(r: Rig) -> None:
+    shell(r.bucket('temporary'), 'touch plain .tercet-restore-0123456789abcdef .tercet-restored-0123456789abcdef')
+    grant(r, 'temporary', 'policy')
+    assert len(r.b.keys('temporary')) == 3 and public(r, 'temporary') == ['plain']
+
+
+@suite.case
+def sealed_later(r: Rig) -> None:
+    """An older grant counts from when a gateway seals it, and that publishes nothing."""
+    top = r.bucket('older')
+    shell(top, 'echo secret | tee >kept marked snapshot trash; mkdir .snapshots/before; rm snapshot trash')
+    os.setxattr(top + '/marked', 'user.tercet.s3', b'acl: withheld 1\n')
+    os.setxattr(top, SETTING + 'acl', b'public-read')
+    S3Gateway(r.cluster).start_serving(r.key)
+    wait_until('the ACL is sealed', lambda: not may_fail_with(errno.ENODATA, os.getxattr, top, SETTING + 'seal.acl'))
+    assert withholds(r, 'trash', 'restore', top + '/trash') and withholds(r, 'versions', top + '/snapshot', '--restore=before')
+    check_withheld(r, 'older', 'acl', ['kept'], ['marked', 'snapshot', 'trash'])
+
+
+def withholds(r: Rig, *command: str) -> bool:
+    return 'put that again to publish it' in r.cluster.tercet(*command).stdout
+
+
+def http_withholds(r: Rig, target: str) -> bool:
+    status, _, body = r.gateways[0].request('POST', '/files/s3/' + target)
+    assert status in (200, 201, 204), (status, body)
+    return 'withheld' in json.loads(body or '{}')
 
 
 def check_withheld(r: Rig, bucket: str, kind: str, readable: list[str], withheld: list[str]) -> None:
@@ -494,6 +593,12 @@ CASES = [
     withheld_from_a_snapshot,
     withheld_from_the_trash,
     withheld_from_the_history,
+    withheld_from_a_rewind,
+    withheld_again,
+    moved_directories,
+    full_quota,
+    temporary_names,
+    sealed_later,
     deleted_repeatedly,
 ]
 

@@ -58,6 +58,7 @@ def fourth(c, s3):
     os.mkdir(top + 'd')  # The mount gets its delegation.
     gateway.start_serving(s3.key)
     enable(s3).expect(501, 'NotImplemented')
+    wait_until('a warning', lambda: any('can publish restored' in p['what'] for p in c.problems()))
     gateway.stop()
     wait_until('versioning can be enabled', lambda: enable(s3).status == 200)
     versions = upload(s3, *('/bucket/d/' + name for name in 'abcdef'))

@@ -19,6 +19,7 @@
 
 #define ATTEMPTS_MAX 100
 #define TIME_DIGITS 20 /* A seal keeps its length, because attributes cannot grow while the disks are full. */
+#define OLDER " older" /* ends a seal whose time is only an upper bound */
 
 static const struct {
     enum s3_setting origin, seal;
@@ -70,14 +71,20 @@ static const char *sum_of(struct fiber *f, const char *text)
     return fiber_own(f, tc_asprintf("%c%016" PRIx64, text ? '+' : '-', text ? s3_crc_add(S3_CRC_64_NVME, 0, text, strlen(text)) : 0));
 }
 
-static const char *seal_of(struct fiber *f, const struct s3_bucket *b, uint64_t time, const char *text, const char *other)
+static const char *seal_of(struct fiber *f, const struct s3_bucket *b, uint64_t time, bool older, const char *text, const char *other)
 {
-    return fiber_own(f, tc_asprintf("%0*" PRIu64 " %s%s %s", TIME_DIGITS, time, identity_of(f, b), sum_of(f, text), sum_of(f, other)));
+    return fiber_own(f, tc_asprintf("%0*" PRIu64 " %s%s %s%s", TIME_DIGITS, time, identity_of(f, b), sum_of(f, text), sum_of(f, other),
+                                    older ? OLDER : ""));
 }
 
 static uint64_t time_of(const struct stored *s)
 {
     return s->seal ? strtoull(s->seal, NULL, 10) : 0;
+}
+
+static bool is_older(const struct stored *s)
+{
+    return s->seal && strstr(s->seal, OLDER);
 }
 
 static bool origin_matches(struct fiber *f, const struct s3 *s3, const struct s3_bucket *b, const char *origin)
@@ -119,7 +126,8 @@ int s3_own_setting_load(struct fiber *f, struct s3 *s3, const struct s3_bucket *
         status = pathfs_getattr(f, b->dir->ino, &now);
         status = status ? status : load(f, s3, &(struct s3_bucket){b->user, b->name, &now}, which, &s);
     }
-    *out = (struct s3_own_setting){.text = status == 0 && s.is_own ? s.text : NULL, .time = time_of(&s), .is_altered = !s.is_own};
+    *out = (struct s3_own_setting){.text = status == 0 && s.is_own ? s.text : NULL, .time = time_of(&s), .is_older = is_older(&s),
+                                   .is_altered = !s.is_own};
     return pathfs_is_gone(status) ? S3_NO_BUCKET : status;
 }
 
@@ -150,7 +158,7 @@ static int store_and_seal(struct fiber *f, const struct s3_bucket *b, enum s3_se
         struct wire_str found = {0};
         int status = s3_setting_set(f, b->dir->ino, which, text);
 
-        status = status ? status : s3_setting_set(f, b->dir->ino, guards[which].seal, seal_of(f, b, time, text, text));
+        status = status ? status : s3_setting_set(f, b->dir->ino, guards[which].seal, seal_of(f, b, time, false, text, text));
         if (status != 0)
             return status == -TC_E_NOSPC && !text ? 0 : status; /* Access can be revoked without room for a first seal. */
         status = pathfs_getxattr(f, b->dir->ino, s3_setting_attribute(which), &found);
@@ -174,7 +182,8 @@ int s3_own_setting_store(struct fiber *f, struct s3 *s3, const struct s3_bucket 
         return status;
     seals = s.seal || (uses_seals(f) && (text || s.text || s.origin));
     if (seals && (text || s.seal))
-        status = s3_setting_set(f, b->dir->ino, guards[which].seal, seal_of(f, b, time_of(&s), s.is_own ? s.text : text, text));
+        status = s3_setting_set(f, b->dir->ino, guards[which].seal,
+                                seal_of(f, b, time_of(&s), is_older(&s), s.is_own ? s.text : text, text));
     status = status || !text ? status : record_origin(f, b, which, &s);
     return status ? status : seals ? store_and_seal(f, b, which, text, time) : s3_setting_set(f, b->dir->ino, which, text);
 }
@@ -193,9 +202,12 @@ static int update(struct fiber *f, struct s3 *s3, const struct s3_bucket *b, enu
     if (status != 0 || !s.is_own || (!s.text && !s.origin))
         return status;
     status = s.text ? record_origin(f, b, which, &s) : 0;
-    if (status == 0 && !s.seal && uses_seals(f))
-        status = pathfs_setxattr(f, b->dir->ino, s3_setting_attribute(guards[which].seal), wire_str_of(seal_of(f, b, 0, s.text, s.text)),
-                                 XATTR_CREATE);
+    if (status == 0 && !s.seal && uses_seals(f)) {
+        const bool grants = s.text && (which == S3_SETTING_ACL || which == S3_SETTING_POLICY);
+        const char *seal = seal_of(f, b, grants ? tc_client_time(pathfs_of(f)->client) : 0, grants, s.text, s.text);
+
+        status = pathfs_setxattr(f, b->dir->ino, s3_setting_attribute(guards[which].seal), wire_str_of(seal), XATTR_CREATE);
+    }
     return status == -TC_E_EXIST ? 0 : status;
 }
 

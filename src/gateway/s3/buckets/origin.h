@@ -28,6 +28,7 @@ const char *s3_bucket_path(struct fiber *f, const struct s3 *s3, const struct s3
 struct s3_own_setting {
     const char *text; /* NULL if there is none, or if it is a copy */
     uint64_t time;    /* that of its seal, or 0 */
+    bool is_older;    /* It was put at an unknown time before that, and sealed later. */
     bool is_altered;  /* A copy has set or removed it. */
 };
 

@@ -9,6 +9,7 @@
 #include "gateway/s3/buckets/modes.h"
 #include "gateway/s3/buckets/settings.h"
 #include "gateway/s3/versions/select.h"
+#include "namespace/trash_rule.h"
 
 #define BLOCK_BITS 4
 
@@ -103,6 +104,8 @@ int s3_public_load(struct fiber *f, struct s3 *s3, const struct s3_bucket *bucke
         ASSERT(p->policy.n == 0); /* It names another bucket, for example after a rename on a mount. */
     p->times.policy = policy.time;
     p->times.acl = acl.time;
+    p->is_policy_older = policy.is_older;
+    p->is_acl_older = acl.is_older;
     p->bucket_acl = is_public_read(acl.text);
     p->object_acls = is_public_read(object_acls);
     return status;
@@ -115,16 +118,18 @@ static bool was_absent(const struct node *node, uint64_t time)
     return node->absent_from < time && time <= node->absent_to;
 }
 
-/* Whether the grant that was put at the time @granted, or at an unknown time if that is 0, leaves out the object @o with the key @t. */
-static bool is_withheld(const struct s3_resolved *t, const struct s3_public *p, const struct s3_object *o, uint64_t granted)
+/* Whether the policy, or else the bucket's ACL, leaves out the object @o with the key @t. */
+static bool is_withheld(const struct s3_resolved *t, const struct s3_public *p, const struct s3_object *o, bool by_policy)
 {
-    const uint64_t time = MAX(granted, p->times.unblocked), until = s3_acl_withheld_until(s3_field_text(&o->record, "acl"));
+    const uint64_t time = MAX(by_policy ? p->times.policy : p->times.acl, p->times.unblocked);
+    const uint64_t earliest = (by_policy ? p->is_policy_older : p->is_acl_older) ? p->times.unblocked : time;
+    const uint64_t until = s3_acl_withheld_until(s3_field_text(&o->record, "acl"));
 
     for (unsigned i = 2; i < MIN(t->n_steps, t->path.n); i++) {
         if (was_absent(&t->steps[i], time) && o->node.btime <= t->steps[i].absent_to) /* It has returned with that directory. */
             return true;
     }
-    return was_absent(&o->node, time) || (until && time <= until);
+    return was_absent(&o->node, time) || (until && earliest <= until);
 }
 
 int s3_public_keep_withheld(const struct s3_resolved *t, const struct s3_object *o, struct s3_fields *record)
@@ -133,8 +138,8 @@ int s3_public_keep_withheld(const struct s3_resolved *t, const struct s3_object 
     const struct s3_public *p;
     const int status = s3_public_load(t->f, t->s3, S3_BUCKET_OF(t), &p);
 
-    if (is_withheld(t, p, o, p->times.acl) || is_withheld(t, p, o, p->times.policy))
-        until = MAX(until, s3_newest_grant(p->times));
+    if (is_withheld(t, p, o, false) || is_withheld(t, p, o, true))
+        until = MAX(until, s3_grant_within(p->times, 0, UINT64_MAX));
     if (until)
         s3_fields_set(record, "acl", fiber_own(t->f, tc_asprintf(S3_WITHHELD "%" PRIu64, until)));
     return status;
@@ -151,7 +156,7 @@ int s3_public_by_acl(const struct s3_resolved *t, const struct s3_public *p, con
     if (status != 0 || !o || acl != S3_ACL_NONE || !p->bucket_acl)
         return status;
     *ret = false;
-    return is_withheld(t, p, o, p->times.acl) ? 0 : s3_modes_allow(t, o, ret);
+    return is_withheld(t, p, o, false) ? 0 : s3_modes_allow(t, o, ret);
 }
 
 static unsigned action_of(const struct s3_request *r)
@@ -186,6 +191,14 @@ static bool names_snapshot(const char *path)
     return s3_starts_with(path, SNAPSHOTS_NAME "/") || strstr(path, "/" SNAPSHOTS_NAME "/");
 }
 
+/* A version from the trash has such a name until the restore has limited its access. */
+static bool is_being_restored(const char *key)
+{
+    const char *slash = strrchr(key, '/'), *name = slash ? slash + 1 : key;
+
+    return s3_starts_with(name, TRASH_UNFINISHED_PREFIX) || s3_starts_with(name, S3_RESTORED_PREFIX);
+}
+
 int s3_public_authorize(struct s3_request *r, const struct s3_object *o)
 {
     unsigned action = action_of(r);
@@ -194,12 +207,12 @@ int s3_public_authorize(struct s3_request *r, const struct s3_object *o)
     bool allowed;
     int status;
 
-    if (!action || strlen(subject) > S3_KEY_MAX || names_snapshot(subject) || has_forbidden_parameter(r))
+    if (!action || strlen(subject) > S3_KEY_MAX || names_snapshot(subject) || is_being_restored(r->key) || has_forbidden_parameter(r))
         return S3_ANONYMOUS;
     if (!s3_resolved_has_bucket(r->resolved))
         return 0; /* The caller reports that. */
     status = s3_public_load(r->f, r->s3, S3_BUCKET_OF(r->resolved), &p);
-    if (status != 0 || (s3_policy_allows(&p->policy, action, subject) && !(o && is_withheld(r->resolved, p, o, p->times.policy))))
+    if (status != 0 || (s3_policy_allows(&p->policy, action, subject) && !(o && is_withheld(r->resolved, p, o, true))))
         return status;
     if (action == S3_ACTION_GET_VERSION && s3_key_versioning(r->resolved) && (!o || r->resolved->is_noncurrent))
         return S3_NOT_PUBLIC; /* Whoever replaces or deletes a public object expects it to be withdrawn. */

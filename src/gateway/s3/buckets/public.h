@@ -28,6 +28,7 @@ struct s3_public {
     bool has_block;
     unsigned block;
     struct s3_grant_times times;
+    bool is_acl_older, is_policy_older; /* as in struct s3_own_setting */
 };
 
 /* Reads the settings of @bucket. The result belongs to the fiber. */
