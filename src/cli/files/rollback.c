@@ -249,7 +249,8 @@ static void dir_restrict(struct run *x)
         return;
     excess = is.st_mode & ~was.st_mode & (S_IRWXG | S_IRWXO);
     if ((was.st_uid != is.st_uid || was.st_gid != is.st_gid || !same_acl(l->fd[SAVED], l->fd[LIVE])) &&
-        attributes_refusal(&was, &is, -1) == 0 && restore_limits_find(l->fd[LIVE], "", was.st_mode, &limits) == 0) {
+        attributes_refusal(&was, &is, -1) == 0 && restore_limits_find(l->fd[LIVE], "", was.st_mode, &limits) == 0 &&
+        !version_attrs_equal(l->fd[SAVED], &was, l->fd[LIVE], &is, &limits)) {
         (void)!version_attrs_copy(l->fd[SAVED], &was, l->fd[LIVE], &limits, step);
         if (fstat(l->fd[LIVE], &is) == 0)
             dir_unlock(x, l->fd[LIVE], &is);
