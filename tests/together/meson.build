@@ -11,9 +11,10 @@ together = find_program('together.py')
 cases = []
 foreach name : [
   'classes', 'eviction', 'expired-version', 'full-disk', 'killed-while-reading', 'locked-bucket', 'locked-files',
-  'mapped-store', 'moved-directory', 'moved-journal', 'node-down', 'past-the-end', 'private-directory', 'recursive',
-  'refused-attributes', 'refused-tree-restore', 'refused-write', 'renamed-over-version', 'renamed-over-marker', 'replace-after-restart',
-  'replicas', 'rollback-of-link', 'stale-size', 'takeover', 'trash-roundtrip', 'trashed-links', 'versions',
+  'mapped-store', 'moved-directory', 'moved-journal', 'node-down', 'once-larger', 'past-the-end', 'private-directory',
+  'recursive', 'refused-attributes', 'refused-tree-restore', 'refused-write', 'renamed-over-marker',
+  'renamed-over-version', 'replace-after-restart', 'replicas', 'rollback-of-link', 'stale-size', 'takeover',
+  'trash-roundtrip', 'trashed-links', 'versions',
 ]
   cases += files('cases' / name + '.steps')
 endforeach

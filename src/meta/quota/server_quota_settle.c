@@ -484,12 +484,21 @@ static void writer_asks(struct meta_server *s, struct quota_writer *w, uint64_t 
     w->wants[w->n_wants++ % WANTS_MAX] = want;
 }
 
+/* The size that the file has or may get. attr.reach would not do, because it also covers what earlier leases had reserved. */
+static uint64_t size_granted(struct meta_server *s, const struct commit_result *res)
+{
+    const uint64_t size = MAX(res->reach, res->has_attr ? res->attr.size : 0);
+    struct fsm_lease f;
+
+    return fsm_lease(s->fsm, res->ino, &f) ? MAX(size, f.reach) : size;
+}
+
 void quota_answer(struct meta_server *s, uint64_t want, struct commit_result *res)
 {
     struct quota_writer *w = res->status == 0 ? writer_find(s->lead, res->ino) : NULL;
     uint64_t fits;
 
-    if (w && w->want && MAX(res->reach, res->has_attr ? res->attr.reach : 0) >= w->want) {
+    if (w && w->want && size_granted(s, res) >= w->want) {
         writer_free(s->lead, w); /* It may have got that space with a new lease. A later refusal needs a round of its own. */
         return;
     }
