@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 
 #include "common/wire/schedule.h"
+#include "namespace/version_id.h"
 
 struct found {
     struct version_place place;
@@ -169,6 +170,20 @@ static int add_rows(struct history *h, unsigned dir, struct row_cursor *last)
     return 0;
 }
 
+/* The version null gets a row before its content changes, unless it has hard links (PROTOCOL 20.4). Its ctime therefore means nothing. */
+static int identify_current(struct history *h, uint64_t versioned_since)
+{
+    struct file_version *file = &h->list[0];
+    const int r = h->source->identify(h->arg, versioned_since, &current_place(h)->version_id);
+
+    if (r == 0 && current_place(h)->version_id == VERSION_NULL && !file->has_links) {
+        file->since = MIN(file->since, versioned_since);
+        file->until = VERSION_NOW;
+        file->is_certain = true;
+    }
+    return r;
+}
+
 static int add_bucket(struct history *h)
 {
     struct row_cursor last = {.at = VERSION_NOW};
@@ -177,7 +192,7 @@ static int add_bucket(struct history *h)
     for (unsigned dir = 0; r == 0 && dir < h->n_dirs && (dir == 0 || last.versioned_since); dir++)
         r = unless_absent(add_rows(h, dir, &last));
     if (r == 0 && last.versioned_since && current_place(h) && !current_place(h)->has_row)
-        r = h->source->identify(h->arg, last.versioned_since, &current_place(h)->version_id);
+        r = identify_current(h, last.versioned_since);
     return unless_absent(r);
 }
 

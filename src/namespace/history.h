@@ -24,7 +24,7 @@ struct version_place {
 struct history_source {
     /* Sends a listing request about the directory @dir, whose inode number it fills in. @res must last until the next request. */
     int (*ask)(void *arg, unsigned dir, uint16_t type, void *req, void *res);
-    /* Fills in the size, mtime, ctime and full inode number of the file in a @snapshot of @dir, or of the current file if that is NULL. */
+    /* Fills in size, mtime, ctime, has_links and the full ino of the file in a @snapshot of @dir; NULL: of the current file. */
     int (*examine)(void *arg, unsigned dir, const char *snapshot, struct file_version *ret);
     /* Computes version_id_of() for the current file. */
     int (*identify)(void *arg, uint64_t versioned_since, uint64_t *ret_id);

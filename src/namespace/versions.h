@@ -20,6 +20,7 @@ struct file_version {
     /* Of a version or a delete marker of a bucket: it was current from `since` to `until`, except between the other two times. */
     uint64_t until, absent_from, absent_to;
     bool is_certain; /* It is such a version, so no other file had the name while it was current. */
+    bool has_links;  /* The current file has several names. */
     uint64_t size, mtime;
     uint64_t ctime;
     uint64_t ino;  /* the live inode number; 0 in the trash, where nothing proves that two versions are identical */

@@ -14,7 +14,7 @@ foreach name : [
   'mapped-store', 'moved-directory', 'moved-journal', 'node-down', 'once-larger', 'past-the-end', 'private-directory',
   'recursive', 'refused-attributes', 'refused-tree-restore', 'refused-write', 'renamed-over-marker',
   'renamed-over-version', 'replace-after-restart', 'replicas', 'rollback-of-link', 'stale-size', 'takeover',
-  'trash-roundtrip', 'trashed-links', 'versions',
+  'trash-roundtrip', 'trashed-links', 'unchanged-null', 'versions',
 ]
   cases += files('cases' / name + '.steps')
 endforeach

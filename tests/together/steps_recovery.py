@@ -42,7 +42,6 @@ def restore_key_to_time(run, mount, key, back, tight):
     shelf, bucket = opened(run)
     moment = moment_before(shelf, back)
     must = not tight and bucket.must_restore(key, moment) and bucket.held(key, moment) is not None
-    must = must and not (moment.newest[key] is bucket.current(key) and moment.newest[key].id == 'null')    # It has no row yet.
     with shelf.changing(tight, keys=[key], restores=True, replaces=True, kept=(must and not bucket.snapshots) or None):
         restore_one(run, 'versions', shelf.at(mount, key), '--restore=' + timestamp(moment.time), must=must)
     bucket.check_restored(key, moment)

@@ -123,7 +123,8 @@ static int examine(void *arg, unsigned dir, const char *snapshot, struct file_ve
     m->is_snapshot = m->is_snapshot || (snapshot && m->wanted && strcmp(snapshot, m->wanted) == 0);
     if ((snapshot && !*m->snapdir) || fstatat(snapshot ? AT_FDCWD : m->fd, path, &st, AT_SYMLINK_NOFOLLOW) < 0 || S_ISDIR(st.st_mode))
         return -TC_E_NODATA;
-    *ret = (struct file_version){.size = (uint64_t)st.st_size, .mtime = ns_of(st.st_mtim), .ctime = ns_of(st.st_ctim), .ino = st.st_ino};
+    *ret = (struct file_version){.size = (uint64_t)st.st_size, .mtime = ns_of(st.st_mtim), .ctime = ns_of(st.st_ctim), .ino = st.st_ino,
+                                 .has_links = st.st_nlink > 1};
     return 0;
 }
 

@@ -120,7 +120,8 @@ static int examine(void *arg, unsigned dir TC_UNUSED, const char *snapshot, stru
         return failure_is_temporary(r) ? r : -TC_E_NODATA;
     if (!snapshot)
         s->current = p.node;
-    *ret = (struct file_version){.size = p.node.size, .mtime = p.node.mtime, .ctime = p.node.ctime, .ino = p.node.ino};
+    *ret = (struct file_version){.size = p.node.size, .mtime = p.node.mtime, .ctime = p.node.ctime, .ino = p.node.ino,
+                                 .has_links = p.node.nlink > 1};
     return 0;
 }
 
