@@ -28,11 +28,9 @@ static bool may_see(const struct version_item *it, const struct identity *who, b
     return is_entry && (!file.acl.n || acl_check(file.acl) == 0) && ancestor_permits(&file, who, R_OK) == SEARCH_ALLOWED;
 }
 
-/* Leaves the attributes that say when the version was current. */
 static struct attr attr_shown(const struct attr *a)
 {
-    return (struct attr){.ino = a->ino, .size = a->size, .btime = a->btime, .named = a->named, .absent_from = a->absent_from,
-                         .absent_to = a->absent_to};
+    return (struct attr){.ino = a->ino, .size = a->size};
 }
 
 static void filter_tree(struct version_list_res *res, const struct identity *who, const struct version_listing *l)

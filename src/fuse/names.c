@@ -571,8 +571,10 @@ static void reply_label(void *arg, int status, const void *data, size_t len)
 static void reply_absence(void *arg, int status, const struct tc_entry *entry)
 {
     const struct attr *a = status < 0 ? NULL : &entry->attr;
-    char text[64];
-    const int n = a ? snprintf(text, sizeof text, "%" PRIu64 " %" PRIu64 " %" PRIu64, a->absent_from, a->absent_to, a->btime) : 0;
+    char text[XATTR_S3_ABSENCE_SIZE];
+    const int n = a ? snprintf(text, sizeof text, "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64, a->absent_from, a->absent_to,
+                               a->btime, a->named, a->entered)
+                    : 0;
 
     reply_xattr(arg, status, text, (size_t)n);
 }

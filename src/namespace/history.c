@@ -141,8 +141,8 @@ static void add_row(struct history *h, unsigned dir, const struct version_item *
         *current_place(h) = place;
         h->list[0].since = MIN(h->list[0].since, row.since);
         h->list[0].until = row.until;
-        h->list[0].absent_from = row.absent_from;
-        h->list[0].absent_to = row.absent_to;
+        h->list[0].hole_from = row.hole_from;
+        h->list[0].hole_to = row.hole_to;
     } else {
         (void)add(h, row, place);
     }

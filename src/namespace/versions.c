@@ -17,8 +17,8 @@ struct file_version version_in_bucket(const struct version_item *it)
 {
     const uint64_t until = it->superseded ? it->superseded : VERSION_NOW, time = MIN(it->time, until);
 
-    return (struct file_version){.at = time, .since = time, .until = until, .absent_from = it->attr.absent_from,
-                                 .absent_to = it->attr.absent_to, .is_certain = it->has_attr, .size = it->attr.size, .mtime = it->time};
+    return (struct file_version){.at = time, .since = time, .until = until, .hole_from = it->hole_from,
+                                 .hole_to = it->hole_to, .is_certain = it->has_attr, .size = it->attr.size, .mtime = it->time};
 }
 
 /*
@@ -99,13 +99,13 @@ const struct file_version *versions_at(const struct file_version *list, size_t n
 
 bool version_was_current(const struct file_version *version, uint64_t when)
 {
-    return version->since <= when && when < version->until && (when < version->absent_from || when >= version->absent_to);
+    return version->since <= when && when < version->until && (when < version->hole_from || when >= version->hole_to);
 }
 
 bool versions_have_gap(const struct file_version *list, size_t n, const struct file_version *found, uint64_t when)
 {
     if (found->until)
-        return !version_was_current(found, when);
+        return found->at != when && !version_was_current(found, when);
     for (size_t i = 0; i < n; i++) {
         if (list[i].until > found->at && list[i].until <= when)
             return true;

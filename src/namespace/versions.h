@@ -18,7 +18,7 @@ struct file_version {
     uint64_t at;    /* when the file was last seen in this state; VERSION_NOW for the current version */
     uint64_t since; /* It has been in this state at least since this time. */
     /* Of a version or a delete marker of a bucket: it was current from `since` to `until`, except between the other two times. */
-    uint64_t until, absent_from, absent_to;
+    uint64_t until, hole_from, hole_to;
     bool is_certain; /* It is such a version, so no other file had the name while it was current. */
     bool has_links;  /* The current file has several names. */
     uint64_t size, mtime;

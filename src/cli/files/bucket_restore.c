@@ -48,21 +48,24 @@ static bool dir_undelete(struct bucket_restore *b, int parent, const char *name)
     struct stat st;
     const struct trash_entries *l = fstat(parent, &st) == 0 ? trash_of(b, parent, st.st_ino) : &(struct trash_entries){0};
     const size_t first = LOWER_BOUND(k, (uint32_t)l->n, strcmp(l->items[k].path, name) < 0);
+    const struct trash_entry *then = NULL;
+    struct trash_req req = {.op = TRASH_RESTORE, .name = wire_str_of(name), .since = UINT64_MAX};
+    struct trash_res res = {.more = true};
+    int r = 0;
 
     for (size_t i = first; i < l->n && strcmp(l->items[i].path, name) == 0; i++) {
         const struct trash_entry *e = &l->items[i];
-        struct trash_req req = {.op = TRASH_RESTORE, .dir = e->dir, .id = e->id, .name = wire_str_of(name), .since = UINT64_MAX};
-        struct trash_res res = {.more = true};
-        int r = 0;
 
-        /* An upload is dated just before it creates its directories. */
-        if (!S_ISDIR(e->mode) || e->whole || e->btime > b->time + NS_PER_S || e->removed < b->time)
-            continue;
-        while (r == 0 && res.more)
-            r = trash_ask_change(parent, &req, &res);
-        return r == 0;
+        if (S_ISDIR(e->mode) && !e->whole && e->removed >= b->time && (!then || e->removed < then->removed))
+            then = e;
     }
-    return false;
+    if (!then || then->btime > b->time + NS_PER_S) /* An upload is dated just before it creates its directories. */
+        return false;
+    req.dir = then->dir;
+    req.id = then->id;
+    while (r == 0 && res.more)
+        r = trash_ask_change(parent, &req, &res);
+    return r == 0;
 }
 
 /* A new directory gets the permissions of its parent and, if root creates it, also the owner. Returns -1 with errno set on failure. */

@@ -18,24 +18,20 @@
 #include "cli/files/restore_limits.h"
 #include "cli/files/trash.h"
 #include "cli/files/tree_walk.h"
+#include "cli/files/version_copy.h"
 #include "cli/progress.h"
-#include "namespace/version_id.h"
 #include "namespace/versions.h"
 
-#define NOT_A_VERSION "was changed on a mount since then, and the bucket has no version of that time; see tercet versions"
-
-/* What a key held at the time. */
-enum past { PAST_NOTHING, PAST_VERSION, PAST_DELETED_VERSION, PAST_MOUNT_FILE };
+#define NOT_A_VERSION "existed then but was no version, and has since been changed, renamed or restored; see tercet versions"
 
 struct key {
     const char *name;
-    enum past past;
-    bool decided;             /* No older row matters. */
-    bool is_current;          /* The newest row has the content of that time ... */
-    bool is_in_place;         /* ... and is the file at the path. */
-    uint64_t id;              /* of the version of that time */
-    uint64_t ino, size;       /* of the newest row; 0 for a marker */
-    uint64_t copy_from;       /* its absent_from, if it is the unchanged result of a restore */
+    uint64_t id;          /* of the version of that time, or 0 */
+    uint64_t ino, origin; /* of the newest row; `ino` is 0 for a marker */
+    bool decided;         /* No older row matters. */
+    bool in_doubt;        /* The history is incomplete at that time. */
+    bool is_current;      /* The newest row has the content of that time ... */
+    bool is_in_place;     /* ... and is the file at the path. */
 };
 
 struct rewind {
@@ -45,6 +41,9 @@ struct rewind {
     bool dry_run;
     struct key *keys; /* in ascending order */
     size_t n_keys;
+    bool has_old_leader;
+    const char **in_trash; /* the keys whose content of that time is only there, in ascending order */
+    size_t n_in_trash;
     struct tree_walk walk;
     uint64_t restored, deleted, unchanged, closed, withheld;
     json_t *problems, *changes; /* NULL without --json */
@@ -92,37 +91,33 @@ static void changed(struct rewind *w, const char *key, uint64_t *counter)
 
 static struct key *key_of_row(struct rewind *w, const struct version_item *row)
 {
-    const struct attr *a = &row->attr;
     const char *last = w->n_keys ? w->keys[w->n_keys - 1].name : NULL;
 
     if (!last || strlen(last) != row->key.n || memcmp(last, row->key.p, row->key.n) != 0) {
         w->keys = array_grow(w->keys, w->n_keys, sizeof(*w->keys));
-        w->keys[w->n_keys++] = (struct key){.name = pool_copy(&w->walk.pool, row->key.p, row->key.n), .ino = a->ino, .size = a->size,
-                                            .copy_from = !a->named && a->btime == a->absent_to ? a->absent_from : 0};
+        w->keys[w->n_keys++] = (struct key){.name = pool_copy(&w->walk.pool, row->key.p, row->key.n), .ino = row->attr.ino,
+                                            .origin = row->origin};
     }
     return &w->keys[w->n_keys - 1];
 }
 
-/* A restore's copy has been absent since its original was, so a repeated run recognizes it. */
+/* A key can be in doubt although it had a version, if a file that was elsewhere at the time has replaced that. */
 static bool row_visit(void *arg, const struct version_item *row)
 {
     struct rewind *w = arg;
     struct key *k = key_of_row(w, row);
     const struct file_version version = version_in_bucket(row);
 
+    w->has_old_leader = w->has_old_leader || !row->origin;
     if (k->decided)
         return true;
-    if (version_was_current(&version, w->when)) {
-        k->past = row->has_attr ? PAST_VERSION : PAST_NOTHING;
+    k->decided = version.since <= w->when;
+    if (!version_was_current(&version, w->when)) {
+        k->in_doubt = k->in_doubt || k->decided || (row->gap_from && row->gap_from <= w->when);
+    } else if (row->has_attr) {
         k->id = row->id;
-        k->is_current = row->has_attr && (k->ino == row->attr.ino || (k->copy_from && k->size == row->attr.size &&
-                                          k->copy_from == (version.absent_from ? version.absent_from : row->superseded)));
-    } else if (version.since <= w->when || (row->gap_from && row->gap_from <= w->when)) {
-        k->past = PAST_DELETED_VERSION;
-    } else if (row->has_attr && version_id_is_alias(row->id) && MAX(row->attr.btime, row->attr.named) <= w->when) {
-        k->past = PAST_MOUNT_FILE;
+        k->is_current = k->origin == row->origin;
     }
-    k->decided = version.since <= w->when || k->past != PAST_NOTHING;
     return true;
 }
 
@@ -171,6 +166,8 @@ static void trash_search(struct rewind *w, const char *dir, const struct trash_e
             char *reason = tc_asprintf("its content of that time is only in the trash; see tercet trash restore --id=%" PRIu64, e->id);
 
             problem(w, FAIL_INCOMPLETE, key, reason);
+            w->in_trash = array_grow(w->in_trash, w->n_in_trash, sizeof(*w->in_trash));
+            w->in_trash[w->n_in_trash++] = pool_copy(&w->walk.pool, key, strlen(key));
             free(reason);
         }
         free(key);
@@ -179,14 +176,21 @@ static void trash_search(struct rewind *w, const char *dir, const struct trash_e
 
 /* ---- the present tree ---- */
 
-/* Returns 1 if @name got its name before @time, 0 if not, and -1 if that is unknown. It must have no row. */
-static int was_named_before(int dir, const char *name, uint64_t time)
+static int by_text(const void *a, const void *b)
 {
-    int fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-    const int r = fd >= 0 && ioctl(fd, TERCET_IOC_VERSION_ID, &time) == 0 ? time == VERSION_NULL : -1;
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
 
-    close_fd(&fd);
-    return r;
+/* All times are 0 if they cannot be read, so that the file counts as old. */
+static struct absence times_of(int dir, const char *name)
+{
+    char at[FD_PATH_MAX], *path = tc_asprintf("%s/%s", fd_path(dir, at), name);
+    struct absence times = {0};
+
+    if (absence_read(path, &times) < 0)
+        times = (struct absence){0};
+    free(path);
+    return times;
 }
 
 /* A file without a row gets one first, so that the bucket keeps it. One with hard links cannot, and goes to the trash. */
@@ -198,39 +202,43 @@ static void file_delete(struct rewind *w, int dir, const char *name, const char 
         r = unlinkat(dir, name, 0) < 0 && errno != ENOENT;
     if (r == 0)
         changed(w, key, &w->deleted);
-    else if (r == -TC_E_VERSION)
+    else if (r == -TC_E_VERSION || r == -TC_E_INVAL)
         problem(w, FAIL_TOO_OLD, key, "was not deleted, because it cannot become a version before tercet meta upgrade");
     else
         failed(w, key, "was not deleted", r);
 }
 
-/* For what has no row, at a key whose history has nothing for that time. A file from before versioning gets a row before it changes. */
-static void mount_file_visit(struct rewind *w, int dir, const char *name, const char *key, const struct stat *st)
+/* Was what has no row at its path with its present content? A file from before versioning gets a row before it changes. */
+static bool is_unchanged(const struct rewind *w, const struct stat *st, const struct absence *times)
 {
-    if ((uint64_t)st->st_ctim.tv_sec * NS_PER_S + (uint64_t)st->st_ctim.tv_nsec <= w->when ||
-        (S_ISREG(st->st_mode) && st->st_nlink == 1 && was_named_before(dir, name, w->tree->versioned_since) == 1))
-        w->unchanged++;
-    else if (S_ISREG(st->st_mode) && was_named_before(dir, name, w->when + 1) == 0)
-        file_delete(w, dir, name, key, false);
-    else
-        problem(w, FAIL_INCOMPLETE, key, NOT_A_VERSION);
+    return ((uint64_t)st->st_ctim.tv_sec * NS_PER_S) + (uint64_t)st->st_ctim.tv_nsec <= w->when ||
+           (times->btime && st->st_nlink == 1 && MAX(times->btime, times->named) < w->tree->versioned_since);
 }
 
 static void file_visit(struct rewind *w, int dir, const char *name, const char *key)
 {
     const size_t at = key_position(w, key);
-    struct key *k = at < w->n_keys && strcmp(w->keys[at].name, key) == 0 ? &w->keys[at] : NULL;
+    struct key *k = at < w->n_keys && strcmp(w->keys[at].name, key) == 0 ? &w->keys[at] : &(struct key){0};
+    const bool had_content = k->id || k->in_doubt || (w->n_in_trash && bsearch(&key, w->in_trash, w->n_in_trash, sizeof(key), by_text));
+    struct absence times = {0};
     struct stat st;
 
     if (fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) < 0) {
         if (errno != ENOENT)
             failed(w, key, "cannot read its attributes", 1);
-    } else if (k && k->past != PAST_NOTHING) {
+        return;
+    }
+    if (k->ino != st.st_ino && S_ISREG(st.st_mode))
+        times = times_of(dir, name);
+    if (k->ino == st.st_ino || MAX(times.btime, times.entered) > w->when) {
         k->is_in_place = k->is_current && k->ino == st.st_ino;
-    } else if (k && k->ino == st.st_ino) {
-        file_delete(w, dir, name, key, true);
-    } else {
-        mount_file_visit(w, dir, name, key, &st);
+        if (!had_content)
+            file_delete(w, dir, name, key, k->ino == st.st_ino);
+    } else if (!k->id && is_unchanged(w, &st, &times)) {
+        k->in_doubt = false; /* The file is newer than all rows. */
+        w->unchanged++;
+    } else if (!k->in_doubt) {
+        problem(w, FAIL_INCOMPLETE, key, S_ISREG(st.st_mode) ? NOT_A_VERSION : "is not a regular file, and has changed since then");
     }
 }
 
@@ -238,7 +246,7 @@ static bool is_needed(const struct rewind *w, const char *prefix)
 {
     size_t at = key_position(w, prefix);
 
-    while (at < w->n_keys && starts_with(w->keys[at].name, prefix) && w->keys[at].past != PAST_VERSION)
+    while (at < w->n_keys && starts_with(w->keys[at].name, prefix) && !w->keys[at].id)
         at++;
     return at < w->n_keys && starts_with(w->keys[at].name, prefix);
 }
@@ -252,12 +260,13 @@ static char *key_here(const struct rewind *w, const char *name)
     return key;
 }
 
-/* A directory that was created later goes if it is empty by now, because it may have the name of a key. */
+/* A directory that was created or restored later goes if it is empty by now, because it may have the name of a key. */
 static void dir_leave(struct rewind *w)
 {
     const struct walk_level left = *walk_here(&w->walk);
+    const struct absence times = times_of(left.fd[LIVE], ".");
     char *prefix = key_here(w, "");
-    const bool goes = !w->dry_run && !is_needed(w, prefix) && was_named_before(left.fd[LIVE], ".", w->when + 1) == 0;
+    const bool goes = !w->dry_run && !is_needed(w, prefix) && MAX(times.btime, times.named) > w->when;
     const int r = walk_leave(&w->walk);
 
     if (r < 0)
@@ -316,12 +325,11 @@ static void keys_restore(struct rewind *w)
     for (const struct key *k = w->keys; k < w->keys + w->n_keys; k++) {
         int r = 0;
 
-        if (k->past == PAST_DELETED_VERSION)
-            problem(w, FAIL_INCOMPLETE, k->name, "the version or delete marker of that time has been deleted; see tercet versions");
-        else if (k->past == PAST_MOUNT_FILE)
-            problem(w, FAIL_INCOMPLETE, k->name, NOT_A_VERSION);
+        if (k->in_doubt)
+            problem(w, FAIL_INCOMPLETE, k->name, "its history of that time is incomplete, because a version was deleted or a file was "
+                                                 "changed before it became one; see tercet versions");
         w->unchanged += k->is_in_place;
-        if (k->past != PAST_VERSION || k->is_in_place)
+        if (!k->id || k->is_in_place)
             continue;
         b.key = b.rest = k->name;
         b.id = k->id;
@@ -372,6 +380,8 @@ static int rewind_run(struct rewind *w, const char *path)
 
     if (r)
         return mount_report_error(w->cli, "restoring a versioned tree", w->tree->path, r);
+    if (w->has_old_leader)
+        return cli_fail(w->cli, FAIL_TOO_OLD, "%s: upgrade the metadata servers to restore a whole tree", cli_quote(path));
     if (w->when < w->tree->versioned_since)
         return cli_fail(w->cli, FAIL_NOT_FOUND, "%s: versioning was enabled only at %s; see tercet snapshot list for earlier times",
                         cli_quote(path), format_time(w->tree->versioned_since, at));
@@ -381,6 +391,10 @@ static int rewind_run(struct rewind *w, const char *path)
     trash_entries_free(&deleted);
     if (r)
         return mount_report_error(w->cli, "the trash", w->tree->path, r);
+    if (!w->n_keys && !w->n_problems && faccessat(w->tree->top, *w->tree->prefix ? w->tree->prefix : ".", F_OK, 0) < 0)
+        return cli_fail(w->cli, FAIL_NOT_FOUND, "%s: no such directory, and the bucket has no versions below it", cli_quote(path));
+    if (w->n_in_trash)
+        qsort(w->in_trash, w->n_in_trash, sizeof(*w->in_trash), by_text);
     tree_visit(w);
     keys_restore(w);
     outcome_print(w, path);
@@ -397,6 +411,7 @@ int bucket_rewind(const struct cli *cli, struct bucket_tree *tree, const char *p
 
     walk_fini(&w.walk);
     free(w.keys);
+    free(w.in_trash);
     json_decref(w.problems);
     json_decref(w.changes);
     return status;

@@ -10,27 +10,24 @@
 
 #define PAGE 96U /* rows that are asked for at once; fewer if their keys are long */
 
-/* Resolves the symbolic links in the part of @path that exists. The result has no final slash. */
+/* Resolves the part of @path that exists, and appends the other names. The result has no final slash, or is NULL. */
 static char *absolute(const char *path)
 {
-    size_t at = strlen(path), end;
+    char *whole = realpath(*path == '/' ? "/" : ".", NULL), *copy = tc_strdup(path), *rest = NULL;
 
-    while (at > 0 && path[at - 1] == '/')
-        at--;
-    for (end = at;;) {
-        char *head = tc_asprintf("%.*s%s.", (int)at, path, at || *path == '/' ? "/" : ""), *real = realpath(head, NULL), *whole;
+    for (char *name = strtok_r(copy, "/", &rest); whole && name; name = strtok_r(NULL, "/", &rest)) {
+        char *longer = tc_asprintf("%s/%s", whole[1] ? whole : "", name), *real = realpath(longer, NULL);
 
-        free(head);
-        if (real || at == 0) {
-            whole = real ? tc_asprintf("%s%s%.*s", real[1] ? real : "", at == 0 && end && *path != '/' ? "/" : "", (int)(end - at),
-                                       path + at)
-                         : NULL;
-            free(real);
-            return whole;
+        if (real || strcmp(name, ".") != 0) {
+            free(whole);
+            whole = real || strcmp(name, "..") == 0 ? real : TAKE(longer);
         }
-        while (--at > 0 && path[at] != '/')
-            continue;
+        free(longer);
     }
+    if (whole && !whole[1])
+        *whole = '\0';
+    free(copy);
+    return whole;
 }
 
 /* A directory shows only the rows since its creation, so the search goes on to the top of the bucket. */

@@ -413,7 +413,7 @@ static bool has_own_rows(const struct bucket_tree *tree)
     return *tree->prefix && mount_request(tree->top, MSG_VERSION_LIST, &req, &res) == 0 && res.items.n > 0;
 }
 
-/* Is @path a directory, or has it been one whose keys have all been deleted? A final slash decides it. */
+/* Is @path a directory, or was it one until its keys were deleted? If it has also been a key, that takes a final slash. */
 static bool means_tree(const char *path, struct bucket_tree *tree)
 {
     struct stat st;
@@ -422,7 +422,7 @@ static bool means_tree(const char *path, struct bucket_tree *tree)
     if (*path && path[strlen(path) - 1] == '/')
         return true;
     if (lstat(path, &st) == 0)
-        return S_ISDIR(st.st_mode);
+        return S_ISDIR(st.st_mode) && !has_own_rows(tree);
     return geteuid() == 0 && bucket_tree_rows(tree, note_row, &found) == 0 && found && !has_own_rows(tree);
 }
 

@@ -31,8 +31,8 @@ static int find_dir(struct mount_history *m, const char *path)
     if (at >= sizeof m->dir)
         return cli_fail(cli, FAIL_INPUT, "the path is too long");
     if (lstat(path, &st) == 0 && S_ISDIR(st.st_mode))
-        return cli_fail(cli, FAIL_INPUT, "%s is a directory; use tercet snapshot list for directories, or --restore=TIME in a versioned "
-                        "bucket", cli_quote(path));
+        return cli_fail(cli, FAIL_INPUT, "%s is a directory; use tercet snapshot list for directories, or in a versioned bucket "
+                        "--restore=TIME on it with a final slash, or on its parent if it was once an object", cli_quote(path));
     while (at > 0 && path[at - 1] == '/')
         at--;
     end = at;

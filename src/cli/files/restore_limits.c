@@ -131,10 +131,6 @@ int restore_limits_find(int dir, const char *name, mode_t saved_mode, struct res
 
 /* ---- grants and absences ---- */
 
-struct absence {
-    uint64_t from, to, btime;
-};
-
 /* What a directory and those above it have. It is kept for the next call, because a rollback asks for each file of a directory. */
 struct ancestry {
     dev_t dev;
@@ -145,15 +141,17 @@ struct ancestry {
     size_t n_grants, n_absences;
 };
 
-static int read_absence(const char *path, struct absence *out)
+int absence_read(const char *path, struct absence *out)
 {
-    char text[64] = "", *end;
+    char text[XATTR_S3_ABSENCE_SIZE] = "", *end;
 
     if (getxattr(path, XATTR_S3_ABSENCE, text, sizeof text - 1) < 0 && errno != ENODATA && errno != EOPNOTSUPP)
         return -errno;
     out->from = strtoull(text, &end, 10);
     out->to = strtoull(end, &end, 10);
-    out->btime = strtoull(end, NULL, 10);
+    out->btime = strtoull(end, &end, 10);
+    out->named = strtoull(end, &end, 10);
+    out->entered = strtoull(end, NULL, 10);
     return 0;
 }
 
@@ -161,7 +159,7 @@ static int note_absence(const char *path, void *arg)
 {
     struct ancestry *a = arg;
     struct absence one = {0};
-    const int r = read_absence(path, &one);
+    const int r = absence_read(path, &one);
 
     if (one.to) {
         a->absences = array_grow(a->absences, a->n_absences, sizeof(*a->absences));
@@ -230,7 +228,7 @@ static int find_missed_grant(const char *path, uint64_t *out)
     int r = ancestry_load(&source, dir, note_absence);
 
     free(dir);
-    r = r < 0 ? r : read_absence(path, &own);
+    r = r < 0 ? r : absence_read(path, &own);
     *out = grant_within(own.from, own.to);
     for (size_t i = 0; i < source.n_absences; i++) {
         if (own.btime <= source.absences[i].to)

@@ -45,3 +45,9 @@ TC_MUST_CHECK int restore_limits_apply(const struct restore_limits *l, int dir, 
 const char *restore_limits_exposure(int live, bool is_top);
 /* What the user should know about the S3 access of the restored @saved, or NULL. @live is the present directory, or -1. */
 const char *restore_limits_note(const struct restore_limits *l, int saved, const struct stat *was, int live);
+
+/* The times of XATTR_S3_ABSENCE. All are 0 on a mount of release 0.4.0. */
+struct absence {
+    uint64_t from, to, btime, named, entered;
+};
+TC_MUST_CHECK int absence_read(const char *path, struct absence *out);

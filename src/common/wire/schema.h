@@ -271,7 +271,8 @@ enum data_state { DATA_CLEAN = 0, DATA_SETTLED = 1, DATA_UNCLEAN = 2, DATA_UNSIZ
     F(u32, lock, 30, false)       /* enum lock_flags */                                        \
     F(u64, retain_until, 31, false)                                                            \
     F(u64, absent_from, 32, false) /* It was deleted or noncurrent between these two times, and then restored; LEVEL_POSIX */ \
-    F(u64, absent_to, 33, false)
+    F(u64, absent_to, 33, false)                                                               \
+    F(u64, entered, 34, false)     /* when it was last moved into its versioned directory, or stopped being a version there */
 WIRE_DECLARE(attr, ATTR)
 
 /* Of a file, these describe its lock. Of a directory, the first two give the mode of its default retention (PROTOCOL 21). */
@@ -1132,9 +1133,11 @@ WIRE_DECLARE(trash_list_req, TRASH_LIST_REQ)
     F(boolean, whole, 15, false) /* a directory that still has its entries: see trash_list_req.inside */ \
     F(boolean, replaced, 16, false) /* with here: a previous version of the file that has this name now */ \
     F(u64, superseded, 17, false)   /* It is a deleted version of a bucket, which stopped being current at this time (20.2) ... */ \
-    F(u64, version_time, 18, false) /* ... and had this time as a version. */                  \
+    F(u64, version_time, 18, false) /* ... and had this time. Of another file in a bucket: when it got its name. */ \
     F(boolean, hot_journal, 19, false) /* as in unlink_req */                                  \
-    S(deleter, deleter, 20, false)
+    S(deleter, deleter, 20, false)                                                             \
+    F(u32, gid, 21, false)                                                                     \
+    F(u64, acl_hash, 22, false)     /* of a directory: XXH3 of its access ACL, or 0 */
 WIRE_DECLARE(trash_item, TRASH_ITEM)
 #define TRASH_LIST_RES(F, S, L)                                                                \
     L(trash_item, items, 1, false)                                                             \

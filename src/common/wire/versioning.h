@@ -100,7 +100,10 @@ WIRE_DECLARE(version_list_req, VERSION_LIST_REQ)
     F(boolean, oldest, 5, false)                                                               \
     S(attr, attr, 6, false)      /* absent for a delete marker */                              \
     F(bin, xattr, 7, false)                                                                    \
-    F(u64, gap_from, 8, false)   /* Unless it is 0, versions between this time and this row have been deleted. */
+    F(u64, gap_from, 8, false)   /* Unless it is 0, the history is incomplete from this time until `time` (20.6) ... */ \
+    F(u64, hole_from, 9, false)  /* ... and likewise between these two later times. */         \
+    F(u64, hole_to, 10, false)                                                                 \
+    F(u64, origin, 11, false)    /* It is the same for a version and its restored copies. Leaders of 0.4.0 omit it. */
 WIRE_DECLARE(version_item, VERSION_ITEM)
 
 #define VERSION_LIST_RES(F, S, L)                                                              \

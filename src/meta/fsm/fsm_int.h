@@ -164,7 +164,8 @@ struct dir_shortcut {
     X(26, absent_from)         /* as in struct attr */ \
     X(27, absent_to) \
     X(28, former_versioning)   /* a directory that is deleted, or is being restored: its `versioning` and `lock` until then */ \
-    X(29, former_lock)
+    X(29, former_lock) \
+    X(30, entered)             /* as in struct attr */
 #define INODE_EXTENSION_MEMBER(tag, member) uint64_t member;
 
 struct inode {

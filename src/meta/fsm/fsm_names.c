@@ -369,6 +369,19 @@ static int rename_locks_check(struct fsm *f, const struct rename_req *req, const
     return r < 0 ? r : write_once_move_check(f, in, dir, dir2, DELETER_OF(req));
 }
 
+static int publish_check(struct fsm *f, const struct rename_req *req, const struct names_op *op)
+{
+    return req->publishes && S_ISREG(op->inodes[NS_INODE]->mode) ? versions_upload_check(f, op->inodes[NS_DIR2], req->new_name) : 0;
+}
+
+/* For a file that is to replace a directory. In a bucket, deleting that frees no space and cannot be undone. */
+static int publish_over_directory_check(struct fsm *f, const struct rename_req *req, const struct names_op *op)
+{
+    const int r = publish_check(f, req, op);
+
+    return r == -TC_E_NOLCK ? quota_move(f, op->inodes[NS_INODE], op->inodes[NS_DIR], NULL, op->inodes[NS_DIR2], false) : r;
+}
+
 static int rename_check(struct fsm *f, const struct rename_req *req, struct names_op *op, bool batched)
 {
     bool exchange = req->flags & RENAME_FLAG_EXCHANGE;
@@ -385,6 +398,8 @@ static int rename_check(struct fsm *f, const struct rename_req *req, struct name
             refusal = move_check(f, op, NS_INODE, NS_DIR, exchange, batched);
         if (refusal == 0 && exchange)
             refusal = move_check(f, op, NS_REPLACED, NS_DIR2, exchange, batched);
+        if (refusal == 0 && r == -TC_E_ISDIR && !batched)
+            refusal = publish_over_directory_check(f, req, op);
         r = refusal < 0 ? refusal : r;
     }
     if (r == 0 && op->plan.n && !batched)
@@ -393,9 +408,8 @@ static int rename_check(struct fsm *f, const struct rename_req *req, struct name
         r = quota_link_count(f, op->inodes[NS_INODE], op->inodes[NS_DIR]->ino, op->inodes[NS_DIR2], op->inodes[NS_INODE]->nlink);
     if (r == 0 && op->plan.n && !batched && exchange)
         r = quota_link_count(f, op->inodes[NS_REPLACED], op->inodes[NS_DIR2]->ino, op->inodes[NS_DIR], op->inodes[NS_REPLACED]->nlink);
-    if (r == 0 && op->plan.n && !batched && req->publishes && S_ISREG(op->inodes[NS_INODE]->mode) &&
-        versions_admit_uploads(f, op->inodes[NS_DIR2], req->new_name))
-        r = -TC_E_NOLCK;
+    if (r == 0 && op->plan.n && !batched)
+        r = publish_check(f, req, op);
     return r;
 }
 

@@ -50,6 +50,7 @@ void attr_fill(struct fsm *f, uint64_t session, const struct inode *in, struct w
         .retain_until = in->retain_until,
         .absent_from = in->absent_from,
         .absent_to = in->absent_to,
+        .entered = in->entered,
         .data_state = dead               ? DATA_UNSIZED
                       : in->unclean_from ? DATA_UNCLEAN
                       : in->clean        ? DATA_CLEAN

@@ -37,6 +37,13 @@ static uint64_t barrier_of(struct fsm *f, const struct inode *root, const struct
     return barrier;
 }
 
+uint64_t version_barrier_join(uint64_t own, uint64_t later)
+{
+    if (later <= BARRIER_NONE || later == own)
+        return own;
+    return own == BARRIER_NONE ? later : (own ^ later) | 2; /* No path has both. */
+}
+
 void version_leaves(struct fsm *f, const struct version_key *k, const struct inode *dir)
 {
     const uint64_t ino = fsm_level(f) >= LEVEL_POSIX ? version_row_find(f, k, 0).ino : 0;

@@ -106,7 +106,7 @@ struct inode *version_copy_make(struct fsm *f, const struct version_key *k, cons
     struct inode *copy = version_clone(f, version);
 
     copy->mtime = f->now; /* S3 clients order versions by it. */
-    copy->barrier = version->barrier;
+    copy->barrier = version_barrier_join(version->barrier, latest && !current ? latest->barrier : 0);
     *out_closed = limit_access(f, copy, version, latest) && fsm_level(f) >= LEVEL_POSIX;
     return copy;
 }

@@ -11,14 +11,27 @@
 #include "meta/fsm/standing.h"
 #include "meta/versions/version_rows.h"
 
+/*
+ * Only the ctime proves since when a file has had its content, because any writer can set the mtime. A file from before versioning is
+ * adopted before its content changes, unless it has other names.
+ */
 void version_adopt(struct fsm *f, const struct version_key *k, struct inode *in)
 {
     const struct version_identity file = VERSION_IDENTITY(in);
-    const uint64_t since = k->root->versioned_since;
+    const uint64_t since = k->root->versioned_since, time = MIN(version_time_of(file, since), in->ctime);
+    const uint64_t began = MAX(MAX(in->btime, in->entered), since), certain = in->ctime;
+    const bool is_unchanged = file.keyed < since && file_has_one_name(in);
+    struct version_row row;
 
-    if (!in->version)
-        version_row_append(f, k, file_has_one_name(in) ? in : version_clone(f, in), version_id_of(file, since),
-                           MIN(version_time_of(file, since), in->ctime));
+    if (in->version)
+        return;
+    version_row_append(f, k, file_has_one_name(in) ? in : version_clone(f, in), version_id_of(file, since), time);
+    if (is_unchanged || fsm_level(f) < LEVEL_POSIX)
+        return;
+    row = version_row_find(f, k, 0);
+    row.gap_from = began < row.time ? began : 0;
+    version_row_doubt(&row, row.time, certain);
+    version_row_save(f, k, &row);
 }
 
 bool version_adopt_file(struct fsm *f, struct inode *root, struct inode *in)
@@ -38,12 +51,12 @@ static bool keeps_uploads(const struct fsm *f, const struct inode *root)
     return root && root->versioning == VERSIONING_ENABLED && fsm_level(f) >= LEVEL_POSIX;
 }
 
-bool versions_admit_uploads(struct fsm *f, const struct inode *dir, struct wire_str name)
+int versions_upload_check(struct fsm *f, const struct inode *dir, struct wire_str name)
 {
     struct inode *root = protected_root(f, dir);
     struct version_key k;
 
-    return keeps_uploads(f, root) && version_key_at(f, root, dir, name, &k);
+    return !keeps_uploads(f, root) ? 0 : version_key_at(f, root, dir, name, &k) ? -TC_E_NOLCK : -TC_E_NAMETOOLONG;
 }
 
 /* Returns the versioned directory that adopts the file @in before it changes, or before @by deletes it. Otherwise NULL. */
@@ -102,6 +115,7 @@ bool version_detach(struct fsm *f, struct inode *in, const struct dentry *at)
         version_leaves(f, &k, at ? at->dir : fsm_inode_get(f, in->home));
     version_row_pass(f, &k, in, version_clone(f, in));
     in->named = f->now; /* It is a new object, which does not predate versioning. */
+    in->entered = fsm_level(f) >= LEVEL_POSIX ? f->now : 0;
     if (inode_is(in, STANDING_LINKED))
         version_row_append(f, &k, NULL, 0, f->now);
     inode_release(f, in);
@@ -120,11 +134,15 @@ void version_unlinked(struct fsm *f, struct inode *in, const struct dentry *at, 
     version_row_append(f, &k, NULL, 0, f->now);
 }
 
-void versions_note_name(struct fsm *f, const struct inode *in, const struct inode *dir)
+void versions_note_name(struct fsm *f, struct inode *in, const struct inode *from, const struct inode *dir)
 {
-    struct inode *root = (S_ISDIR(in->mode) ? in->size > 0 : in->nlink > 1) ? protected_root(f, dir) : NULL;
+    const bool may_enter = from && from != dir && S_ISREG(in->mode) && fsm_level(f) >= LEVEL_POSIX;
+    const bool has_links = S_ISDIR(in->mode) ? in->size > 0 : in->nlink > 1;
+    struct inode *root = may_enter || has_links ? protected_root(f, dir) : NULL;
 
-    if (root && root->versioning) {
+    if (root && root->versioning && may_enter && protected_root(f, from) != root)
+        in->entered = f->now;
+    if (root && root->versioning && has_links) {
         root->may_have_links = true;
         inode_dirty(f, root);
     }

@@ -54,7 +54,8 @@ static void item_add(struct lister *l, const struct version_row *row)
     const struct inode *in = row->ino ? inode_peek(l->f, row->ino, &room) : NULL;
 
     *item = (struct version_item){.key = position(l), .id = row->id, .time = row->time, .superseded = row->superseded,
-                                  .oldest = row->seq && !row->older, .has_attr = in != NULL, .gap_from = row->gap_from};
+                                  .oldest = row->seq && !row->older, .has_attr = in != NULL, .gap_from = row->gap_from,
+                                  .hole_from = row->hole_from, .hole_to = row->hole_to, .origin = row->origin ? row->origin : row->seq};
     if (!in) {
         if (row->ino)
             io_fail(l->f, -TC_E_DAMAGED);

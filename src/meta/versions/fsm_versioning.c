@@ -205,6 +205,21 @@ static void supersede(struct fsm *f, struct target *t, const struct found *repla
     version_discard(f, t, replaced);
 }
 
+/* The newest row has taken the place of the version @replaced, which was destroyed, or is a copy of the row @source. */
+static void new_row_describe(struct fsm *f, const struct target *t, const struct found *replaced, const struct version_row *source)
+{
+    struct version_row row;
+
+    if (fsm_level(f) < LEVEL_POSIX || !(replaced->row.seq || replaced->in || source))
+        return;
+    row = version_row_find(f, &t->key, 0);
+    if (source)
+        row.origin = source->origin ? source->origin : source->seq;
+    else if (!replaced->row.newer && (replaced->row.gap_from || !row.older))
+        row.gap_from = replaced->row.gap_from ? replaced->row.gap_from : MAX(replaced->row.time, t->key.root->versioned_since);
+    version_row_save(f, &t->key, &row);
+}
+
 static int upload_find(struct fsm *f, const struct versioning_req *req, struct inode **ret_dir, struct inode **ret_file)
 {
     struct dslot slot = {0};
@@ -259,6 +274,7 @@ static int put(struct fsm *f, struct target *t, struct versioning_res *res)
         io_fail(f, -TC_E_DAMAGED);
     /* An upload that does not know of the bucket may have any modification time. */
     res->id = version_row_append(f, &t->key, in, new_alias(t), !req->state && fsm_level(f) >= LEVEL_POSIX ? f->now : in->mtime);
+    new_row_describe(f, t, &replaced, NULL);
     upload_lock(f, t->key.root, in, req);
     return 0;
 }
@@ -274,6 +290,7 @@ static int mark_deleted(struct fsm *f, struct target *t, struct versioning_res *
         return r;
     supersede(f, t, &replaced);
     *res = (struct versioning_res){.id = version_row_append(f, &t->key, NULL, new_alias(t), f->now), .marker = true};
+    new_row_describe(f, t, &replaced, NULL);
     return 0;
 }
 
@@ -309,6 +326,7 @@ static int restore(struct fsm *f, struct target *t, struct versioning_res *res)
     name_put(f, t->dir, slot.cookie, t->name, in);
     t->dir->mtime = t->dir->ctime = f->now;
     res->id = version_row_append(f, &t->key, in, 0, in->mtime);
+    new_row_describe(f, t, &(struct found){0}, &v.row);
     upload_lock(f, t->key.root, in, req);
     return 0;
 }

@@ -2,7 +2,9 @@
 /* Implements version_rows.h. Snapshots do not see these rows, so they are written without pre-images. */
 #include "meta/versions/version_rows.h"
 
-#define ROW_WORDS(r) {&(r)->id, &(r)->ino, &(r)->time, &(r)->superseded, &(r)->older, &(r)->newer}
+#define ROW_WORDS(r) {&(r)->id, &(r)->ino, &(r)->time, &(r)->superseded, &(r)->older, &(r)->newer, \
+                      &(r)->gap_from, &(r)->hole_from, &(r)->hole_to, &(r)->origin}
+#define OLD_WORDS 6U /* below LEVEL_POSIX */
 
 /* ---- Keys ---- */
 
@@ -124,11 +126,12 @@ struct version_row version_row_decode(struct fsm *f, struct slice key, struct sl
     struct version_row row = {0};
     uint64_t *const words[] = ROW_WORDS(&row);
     const uint8_t format = get_u8(&g);
+    const bool is_old = value.len <= 1 + (OLD_WORDS * sizeof(uint64_t));
 
-    for (size_t i = 0; i < ARRAY_SIZE(words); i++)
+    for (size_t i = 0; i < (is_old ? OLD_WORDS : ARRAY_SIZE(words)); i++)
         *words[i] = get_u64(&g);
-    if (g.p < g.end)
-        row.gap_from = get_u64(&g);
+    if (is_old && !row.older)
+        row.gap_from = 1; /* Nothing says whether older rows have been deleted. */
     if (g.bad || format != FSM_FORMAT_VERSION || len > VERSION_KEY_MAX) {
         io_fail(f, -TC_E_DAMAGED);
         return (struct version_row){0};
@@ -196,21 +199,26 @@ static void alias_set(struct fsm *f, const struct version_key *k, uint64_t id, u
     long_set(f, long_key_of(VERSIONS_ALIASES, k, id, &room), slice_of(&le, seq ? sizeof(le) : 0));
 }
 
-/* Does nothing for a row that does not exist. */
-static void row_save(struct fsm *f, const struct version_key *k, const struct version_row *row)
+void version_row_save(struct fsm *f, const struct version_key *k, const struct version_row *row)
 {
     const uint64_t *const words[] = ROW_WORDS(row);
-    uint8_t value[1 + (ARRAY_SIZE(words) + 1) * sizeof(uint64_t)];
+    uint8_t value[1 + ARRAY_SIZE(words) * sizeof(uint64_t)];
     struct rowbuf b = {value, value + sizeof(value), false};
     struct long_key room;
 
     put_u8(&b, FSM_FORMAT_VERSION);
-    for (size_t i = 0; i < ARRAY_SIZE(words); i++)
+    for (size_t i = 0; i < (fsm_level(f) >= LEVEL_POSIX ? ARRAY_SIZE(words) : OLD_WORDS); i++)
         put_u64(&b, *words[i]);
-    if (row->gap_from)
-        put_u64(&b, row->gap_from);
     if (row->seq)
         long_set(f, long_key_of(VERSIONS_ROWS, k, row->seq, &room), slice_of(value, (size_t)(b.p - value)));
+}
+
+void version_row_doubt(struct version_row *row, uint64_t from, uint64_t to)
+{
+    if (from >= to)
+        return;
+    row->hole_from = row->hole_to ? MIN(row->hole_from, from) : from;
+    row->hole_to = MAX(row->hole_to, to);
 }
 
 void version_usage(struct fsm *f, const struct version_key *k, const struct inode *in, int sign)
@@ -253,8 +261,8 @@ uint64_t version_row_append(struct fsm *f, const struct version_key *k, struct i
     row.id = alias && !alias_get(f, k, alias) ? alias : row.seq;
     last.newer = row.seq;
     last.superseded = MAX(f->now, UINT64_C(1));
-    row_save(f, k, &last);
-    row_save(f, k, &row);
+    version_row_save(f, k, &last);
+    version_row_save(f, k, &row);
     alias_set(f, k, 0, row.seq);
     if (row.id == alias)
         alias_set(f, k, alias, row.seq);
@@ -275,7 +283,7 @@ void version_row_pass(struct fsm *f, const struct version_key *k, struct inode *
     row.ino = clone->ino;
     clone->barrier = in->barrier;
     in->barrier = 0;
-    row_save(f, k, &row);
+    version_row_save(f, k, &row);
     inode_bind(f, k, in, 0);
     inode_bind(f, k, clone, row.id);
 }
@@ -293,14 +301,18 @@ struct inode *version_row_remove(struct fsm *f, const struct version_key *k, uin
     }
     older.newer = row.newer;
     newer.older = row.older;
-    if (!row.older && fsm_level(f) >= LEVEL_POSIX)
-        newer.gap_from = row.gap_from ? row.gap_from : row.ino ? MIN(row.time, row.superseded) : row.superseded;
+    if (row.gap_from || !row.older) { /* After an older row, its `superseded` shows the gap. */
+        const uint64_t from = row.gap_from ? row.gap_from : row.ino ? MIN(row.time, row.superseded) : row.superseded;
+
+        newer.gap_from = newer.gap_from ? MIN(newer.gap_from, from) : from;
+    }
     if (!row.newer) {
+        version_row_doubt(&older, older.superseded, f->now);
         older.superseded = 0;
         alias_set(f, k, 0, row.older);
     }
-    row_save(f, k, &older);
-    row_save(f, k, &newer);
+    version_row_save(f, k, &older);
+    version_row_save(f, k, &newer);
     long_set(f, long_key_of(VERSIONS_ROWS, k, seq, &room), slice_of(NULL, 0));
     if (version_id_is_alias(row.id))
         alias_set(f, k, row.id, 0);

@@ -34,7 +34,8 @@ struct version_row {
     uint64_t ino;          /* 0: a delete marker */
     uint64_t time, superseded;
     uint64_t older, newer; /* sequence numbers, or 0 */
-    uint64_t gap_from;     /* of the oldest row, as in version_item */
+    uint64_t gap_from, hole_from, hole_to; /* as in version_item */
+    uint64_t origin;       /* of a restored copy: the sequence number of the first row that had this content */
 };
 
 /* The key of a row in the database, which is too long for a struct key. */
@@ -63,6 +64,10 @@ struct version_row version_row_get(struct fsm *f, const struct version_key *k, u
 struct version_row version_row_find(struct fsm *f, const struct version_key *k, uint64_t id);
 /* Adds the newest row, for @in or for a marker if that is NULL. Returns its ID, which is @alias unless that is 0 or taken. */
 uint64_t version_row_append(struct fsm *f, const struct version_key *k, struct inode *in, uint64_t alias, uint64_t time);
+/* Stores a changed row. It does nothing for one that does not exist. */
+void version_row_save(struct fsm *f, const struct version_key *k, const struct version_row *row);
+/* Notes in @row that it may not have been current between these times. Several such intervals are merged. */
+void version_row_doubt(struct version_row *row, uint64_t from, uint64_t to);
 /* Gives the row of @in to its nameless @clone. */
 void version_row_pass(struct fsm *f, const struct version_key *k, struct inode *in, struct inode *clone);
 /* Returns the row's inode, which the caller must dispose of, or NULL for a marker. */
@@ -80,6 +85,8 @@ static inline struct fsm_below version_weight(const struct inode *in)
 void version_adopt(struct fsm *f, const struct version_key *k, struct inode *in);
 
 /* ---- fsm_version_barrier.c ---- */
+/* The barrier of a version's copy, which must also respect that of the @later version that was deleted last. That may be 0. */
+uint64_t version_barrier_join(uint64_t own, uint64_t later);
 /* Call this when the newest version of @k is about to lose its name in @dir. */
 void version_leaves(struct fsm *f, const struct version_key *k, const struct inode *dir);
 /*

@@ -143,6 +143,7 @@ def every_way_in(s):
     assert below.ask('DELETE', '/files/deleted') == 204 and s.contents('ways', 'host/deleted') == [(b'mount', None)]
     os.symlink('nowhere', d + '/host/link')
     assert by_http('MOVE', 'link', b'file') == 204 and s.contents('ways', 'host/link') == [(b'file', 'GOVERNANCE')]
+    inner.request('PUT', '/host/' + '/'.join(['x' * 204] * 5), b'too long for a version').expect(400, 'KeyTooLongError')
     print('ok: every upload becomes a locked version')
 
 
@@ -162,6 +163,9 @@ def refused_deletions(s):
         assert s.files.ask('DELETE', f'/files/{path}?recursive') == status, path
         assert s.files.ask('MOVE', '/files/source', Destination='/files/' + path, Overwrite='T') == status, path
         assert [tree(d) for d in (uploaded, written, records)] == before, path
+    write(s.root + '/large', 'x' * 100000)
+    s.c.tercet('quota', 'set', uploaded, '--bytes=10K')
+    assert s.files.ask('MOVE', '/files/large', Destination='/files/s3/uploaded/0', Overwrite='T') == 507 and tree(uploaded) == before[0]
     assert s.files.ask('DELETE', '/files/s3/uploaded/0?recursive') == 204
     assert s.contents('uploaded', '0/4') == [(b'data', None)]
     print('ok: a refused deletion deletes nothing')
@@ -190,6 +194,11 @@ def private_directories(s):
     tercet('trash', 'empty', d)
     assert 'stricter mode' in tercet('versions', d + '/forgotten/sub/file', '--restore=' + version)
 
+    version = upload(s.s3, '/site/earlier/sub/file', b'once public')
+    delete('earlier')
+    tercet('trash', 'empty', d)
+    assert 'stricter mode' in tercet('versions', d + '/earlier/sub/file', '--restore=' + version)
+
     s.drop('/site/expired/sub/file', delete('expired')[0])
     entry, = (e for e in json.loads(tercet('trash', 'list', '--json', d))['removed'] if 'superseded' in e)
     tercet('trash', 'restore', f'{d}/{entry["path"]}', f'--id={entry["id"]}')
@@ -204,6 +213,9 @@ def private_directories(s):
     for path in (home, home + '/sub', home + '/sub/file'):
         refused('more private', 'trash', 'restore', path)
     os.chmod(home, 0o700)
+    os.chown(home, 1234, 0)
+    refused('more private', 'trash', 'restore', home)
+    os.chown(home, 0, 0)
     tercet('trash', 'restore', home)
     assert tree(home) == {'sub/file': 'secret'}
     print('ok: what was in a private directory stays private')
@@ -266,6 +278,59 @@ def whole_tree(s):
 
 
 @suite.case
+def doubtful_history(s):
+    """Whatever the history cannot prove is reported, and left as it is."""
+    d = s.bucket('doubt')
+    for key in ('undeleted', 'renamed', 'saved', 'backdated'):
+        write(f'{d}/{key}', 'old')
+    upload(s.s3, '/doubt/above-marker', b'oldest')
+    mark_deleted(s.s3, '/doubt/above-marker')
+    dropped = upload(s.s3, '/doubt/above-marker', b'old')
+    upload(s.s3, '/doubt/object', b'old')
+    set_versioning(s.s3, 'doubt', 'Suspended').expect()
+    upload(s.s3, '/doubt/null', b'old')
+    write(s.root + '/outside', 'old')
+    when = moment()
+
+    upload(s.s3, '/doubt/null', b'new')
+    set_versioning(s.s3, 'doubt').expect()
+    s.drop('/doubt/above-marker', dropped)
+    upload(s.s3, '/doubt/above-marker', b'new')
+    os.unlink(d + '/undeleted')
+    tercet('trash', 'restore', d + '/undeleted')
+    tercet('trash', 'empty', d)
+    for key in ('renamed', 'object'):
+        os.rename(f'{d}/{key}', f'{d}/{key}.locked')
+    os.rename(s.root + '/outside', d + '/outside')
+    write(d + '/temporary', 'new')
+    os.rename(d + '/temporary', d + '/saved')
+    before = os.stat(d + '/backdated')
+    with open(d + '/backdated', 'r+') as f:
+        f.write('new')
+    os.utime(d + '/backdated', ns=(before.st_atime_ns, before.st_mtime_ns))
+    mark_deleted(s.s3, '/doubt/backdated')
+    result = json.loads(tercet('versions', d, '--json', '--restore=' + when, status=1).splitlines()[-1])
+    left = {'undeleted': 'old', 'renamed.locked': 'old', 'saved': 'new', 'above-marker': 'new', 'null': 'new'}
+    assert {os.path.basename(p['path']) for p in result['problems']} == {*left, 'backdated'}, result
+    assert tree(d) == {**left, 'object': 'old'}
+    refused('no such directory', 'versions', d + '/typo/', '--restore=' + when)
+
+    d = s.bucket('edits')
+    upload(s.s3, '/edits/a/b/key', b'AAAA')
+    first = moment()
+    shutil.rmtree(d + '/a')
+    tercet('versions', d + '/a/.//b/', '--restore=' + first)
+    with open(d + '/a/b/key', 'r+') as f:
+        f.write('BBBB')
+        os.fsync(f.fileno())
+    second = moment()
+    for to, content in ((first, 'AAAA'), (second, 'BBBB')):
+        tercet('versions', d, '--restore=' + to, status=0)
+        assert tree(d) == {'a/b/key': content}
+    print('ok: a restore to a time claims only what the history proves')
+
+
+@suite.case
 def settings_return(s):
     def setting(path):
         return json.loads(tercet('lock', 'show', '--json', path))['items'][0]
@@ -299,7 +364,8 @@ def main():
     with Cluster(1, 3, cluster_conf='pg_count=16') as c:
         c.start()
         site = Site(c)
-        for step in suite.chosen(deleted_versions, every_way_in, refused_deletions, private_directories, whole_tree, settings_return):
+        for step in suite.chosen(deleted_versions, every_way_in, refused_deletions, private_directories, whole_tree, doubtful_history,
+                                 settings_return):
             step(site)
 
 
