@@ -65,11 +65,13 @@ static void derive_key(const struct search *s, uint8_t out[crypto_secretbox_KEYB
 static json_t *position_seal(const struct search *s)
 {
     struct env *env = s->rq->f->env;
-    const uint64_t nonce[] = {env_random(env), env_random(env), env_random(env)};
+    uint64_t nonce[3];
     char text[sodium_base64_ENCODED_LEN(sizeof(struct sealed_position), BASE64)];
     uint8_t key[crypto_secretbox_KEYBYTES];
     struct sealed_position sealed;
 
+    for (size_t i = 0; i < ARRAY_SIZE(nonce); i++)
+        nonce[i] = env_random(env);
     static_assert(sizeof nonce == sizeof sealed.nonce);
     memcpy(sealed.nonce, nonce, sizeof nonce);
     derive_key(s, key);
