@@ -6,6 +6,7 @@
  * deleted gets its write-once setting back after the last pass, because locks would obstruct the passes. One that has existed throughout
  * keeps its present setting, which was changed on purpose. Whatever stays less protected than it was gets a note or a problem.
  */
+#include "cli/files/bucket.h"
 #include "cli/files/rollback_int.h"
 
 #include <fcntl.h>
@@ -75,23 +76,12 @@ static int file_ask(int dir, const char *name, uint16_t type, const void *req, s
 }
 
 /* Makes the live file @name a version. Returns like mount_request(). */
-static int version_keep(const struct run *x, const char *name)
-{
-    const struct versioning_req req = {.has_ctx = true, .op = VERSIONING_KEEP, .bucket = walk_here(&x->walk)->place->ino,
-                                       .key = wire_str_of(name), .name = wire_str_of(name)};
-    int fd = openat(here(x, LIVE), ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    const int r = fd < 0 ? 1 : mount_request_from(fd, fd, MSG_VERSIONING, &req, &(struct versioning_res){0});
-
-    close_fd(&fd);
-    return r;
-}
-
 void protection_keep_present(struct run *x, const char *name, const struct stat *is)
 {
     const bool is_temporary = strncmp(name, TRASH_UNFINISHED_PREFIX, strlen(TRASH_UNFINISHED_PREFIX)) == 0;
 
     if (is_real(x) && S_ISREG(is->st_mode) && protection_here(x)->versioning && !is_temporary)
-        (void)version_keep(x, name); /* If that fails, the snapshot that undoes the rollback still has the file. */
+        (void)!bucket_keep(here(x, LIVE), name); /* If that fails, the snapshot that undoes the rollback still has the file. */
 }
 
 static const char *why_not_kept(int r)
@@ -115,7 +105,7 @@ static bool file_protect(struct run *x, const char *name)
 {
     const struct retention_req lock = {.has_ctx = true, .op = RETENTION_DEFAULT};
     const bool has_default = protection_here(x)->lock & RETAIN_MODES;
-    const int r = version_keep(x, name);
+    const int r = bucket_keep(here(x, LIVE), name);
     char *note;
 
     if (r == 0)
