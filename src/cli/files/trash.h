@@ -30,7 +30,8 @@ struct trash_entry {
     uint64_t dir, id, ino, removed, until, files, bytes;
     uint64_t btime, superseded, version_time;
     uint64_t item; /* if `id` is 0, the ID that the entry received when its tree was dismantled; 0: not known */
-    uint32_t mode;
+    uint32_t mode, owner, group;
+    uint64_t acl_hash;
     /* `whole`: it is a tree that is kept whole. `replaced`: it is a previous version of the file that has its name now. */
     bool whole, replaced;
     bool before_tree; /* it was deleted before the tree that holds it was deleted whole, so it is no part of that tree */
@@ -67,7 +68,7 @@ void trash_entries_free(struct trash_entries *l);
 int trash_newest_first(const void *a, const void *b); /* for qsort() */
 /* Returns when the last deleted version of a bucket among @n entries of one name stopped being current, or 0. Older ones are outdated. */
 uint64_t trash_last_superseded(const struct trash_entry *entries, size_t n);
-/* Does the live directory @fd admit users whom the deleted directory @dir, or one above that, did not? */
+/* Could the live directory @fd admit users whom the deleted directory @dir, or one above that, did not? */
 bool trash_would_expose(const struct trash_entry *dir, int fd);
 
 /* The entries that a path may refer to. */

@@ -9,10 +9,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include "cli/files/trash.h"
 #include "cli/user_name.h"
+#include "namespace/acl.h"
 
 #define PAGE 96u /* entries that are asked for at once; fewer if their names are long */
 #define NOT_OPENED 2 /* beside the results of mount_request(): the directory cannot be opened, or is not on a Tercet mount */
@@ -69,6 +72,7 @@ static void entries_add(struct trash_entries *l, const struct trash_item *it, in
     l->items[l->n++] = (struct trash_entry){
         .dir = it->dir, .id = it->id, .ino = it->ino, .removed = it->removed, .until = it->until, .files = it->files,
         .btime = it->btime, .superseded = it->superseded, .version_time = it->version_time, .hot_journal = it->hot_journal,
+        .owner = it->uid, .group = it->gid, .acl_hash = it->acl_hash,
         .bytes = it->bytes, .mode = it->mode, .whole = it->whole, .replaced = it->replaced, .fd = fd,
         .path = tc_asprintf("%.*s%s%.*s", (int)it->path.n, it->path.n ? it->path.p : "", it->path.n ? "/" : "",
                             (int)it->name.n, it->name.p),
@@ -112,9 +116,17 @@ uint64_t trash_last_superseded(const struct trash_entry *entries, size_t n)
 
 bool trash_would_expose(const struct trash_entry *dir, int fd)
 {
+    static char acl[XATTR_SIZE_MAX];
+    const uint32_t all = S_IXGRP | S_IXOTH;
     struct stat st;
+    ssize_t n;
 
-    return dir->was_hidden || (fd >= 0 && fstat(fd, &st) == 0 && (st.st_mode & ~dir->mode & (S_IXGRP | S_IXOTH)));
+    if (dir->was_hidden || fd < 0 || ((dir->mode & all) == all && !dir->acl_hash))
+        return dir->was_hidden;
+    if (fstat(fd, &st) < 0 || (st.st_mode & ~dir->mode & all) || (st.st_uid != dir->owner && st.st_uid != 0 && st.st_uid != geteuid()))
+        return true;
+    n = fgetxattr(fd, ACL_ACCESS, acl, sizeof acl);
+    return (st.st_mode & all) && (st.st_gid != dir->group || (n > 0 ? XXH3_64bits(acl, (size_t)n) : 0) != dir->acl_hash);
 }
 
 int trash_read(int fd, struct trash_list_req req, struct trash_entries *ret)

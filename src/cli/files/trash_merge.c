@@ -359,8 +359,9 @@ static void read_entries(struct merge *m, const struct trash_entry *sources, siz
     }
     for (size_t i = 0; i < n; i++) {
         if (sources[i].files && trash_would_expose(&sources[i], m->fd)) {
-            trash_missing(m->t, m->report, FAIL_REFUSED, m->path, "a deleted directory of this name (mode %04o) was more private and was "
-                          "not merged into it; restrict this one with chmod, or use --to=PLACE", (unsigned)sources[i].mode & 07777);
+            trash_missing(m->t, m->report, FAIL_REFUSED, m->path, "a deleted directory of this name (%u:%u, mode %04o%s) was more private "
+                          "and was not merged into it; give this one the same owner and permissions, or use --to=PLACE", sources[i].owner,
+                          sources[i].group, sources[i].mode & 07777, sources[i].acl_hash ? ", with an ACL" : "");
             continue;
         }
         r = trash_read_deleted(&sources[i], NULL, &m->entries);

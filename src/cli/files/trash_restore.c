@@ -261,8 +261,8 @@ static void restore_path(struct restoring *r)
     else if (r->found.missing > 1 && !t->to)
         parent_is_gone(r);
     else if (r->entry->was_hidden && !t->to)
-        REFUSE(r, FAIL_REFUSED, "it was in a more private directory than the one that has that path now; restrict that with chmod, or "
-               "use --to=PLACE");
+        REFUSE(r, FAIL_REFUSED, "it was in a more private directory than the one that has that path now; give that the same owner "
+               "and permissions, or use --to=PLACE");
     else
         restored = restore_entry(r);
     if (restored && !merges && r->report.uncounted) {
