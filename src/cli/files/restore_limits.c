@@ -244,6 +244,10 @@ int restore_limits_withhold(struct restore_limits *l, int dir, const char *saved
 
     if (r == 0 && !granted && destination.n_grants)
         r = find_missed_grant(saved, &granted);
+    for (size_t i = 0; !l->replaces && i < destination.n_grants; i++) { /* It may have been made private before it was deleted. */
+        if (destination.grants[i].acl)
+            granted = MAX(granted, s3_grant_within(destination.grants[i], 0, UINT64_MAX));
+    }
     l->withholds = granted != 0;
     l->object.withheld_until = MAX(l->object.withheld_until, granted);
     return r;

@@ -10,12 +10,13 @@
 #include "namespace/s3_access.h"
 
 /* The zero value makes an exact copy. */
-#define WITHHELD_NOTE "withheld from unsigned S3 requests, because the bucket's ACL or policy is newer; put that again to publish it"
+#define WITHHELD_NOTE \
+    "withheld from unsigned S3 requests, because it may have been private; put the bucket's ACL or policy again to publish it"
 
 struct restore_limits {
     struct s3_limits object;
     bool replaces;                            /* The name exists at present. */
-    bool withholds;                           /* The bucket has a grant that is newer than the version, or that left it out. */
+    bool withholds;                           /* The bucket has a grant that may not have covered the version. */
     bool (*is_left_alone)(const char *xattr); /* optional; such an attribute is neither compared, copied nor removed */
 };
 

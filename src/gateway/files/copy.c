@@ -68,6 +68,7 @@ static int withhold(const struct transfer *t, struct s3_limits *limits)
     if (!S_ISREG(t->source.mode))
         return 0;
     r = files_resolve(t->rq, t->to_path, PATHFS_PARENT, &to);
+    to.node = t->move.target;
     return r < 0 ? r : replacement_limits_withhold(t->rq, &to, t->from_path, limits);
 }
 

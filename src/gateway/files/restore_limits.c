@@ -75,6 +75,7 @@ static int read_seal_time(struct fiber *f, const struct node *dir, const char *n
 /* A search for the newest grant within a period. */
 struct period {
     uint64_t from, to, granted;
+    bool has_acl;
 };
 
 static int note_grant(struct fiber *f, const struct node *dir, void *arg)
@@ -86,6 +87,7 @@ static int note_grant(struct fiber *f, const struct node *dir, void *arg)
     r = r < 0 ? r : read_seal_time(f, dir, S3_SEAL_PREFIX "policy", &times.policy);
     r = r < 0 ? r : read_seal_time(f, dir, S3_SEAL_PREFIX "public-access-block", &times.unblocked);
     p->granted = MAX(p->granted, s3_grant_within(times, p->from, p->to));
+    p->has_acl = p->has_acl || times.acl;
     return r;
 }
 
@@ -99,7 +101,7 @@ struct missed {
 static int note_absence(struct fiber *f TC_UNUSED, const struct node *node, void *arg)
 {
     struct missed *m = arg;
-    struct period p = {node->absent_from, node->absent_to, m->granted};
+    struct period p = {.from = node->absent_from, .to = node->absent_to, .granted = m->granted};
     const int r = p.to && m->btime <= p.to ? visit_ancestors(m->rq, m->at, note_grant, &p) : 0;
 
     m->granted = p.granted;
@@ -166,7 +168,8 @@ int replacement_limits_withhold(struct request *rq, const struct pathfs_path *at
     r = r < 0 ? r : find_missed_grant(rq, at, &source, &missed);
     if (r == 0 && ino_is_view(source.node.ino)) {
         r = find_source_time(rq->f, from, &source, &saved);
-        missed = newest.granted > saved ? newest.granted : missed;
+        /* A file that is gone may have been made private before it was deleted. */
+        missed = newest.granted > saved || (newest.has_acl && !at->node.ino) ? newest.granted : missed;
     }
     limits->withheld_until = MAX(limits->withheld_until, missed);
     return r;

@@ -8,7 +8,7 @@
 
 /* Finds the limits that @present, whose ino may be 0, imposes. @at is its path, or NULL if the replacement gets its mode anyway. */
 int replacement_limits_find(struct request *rq, const struct pathfs_path *at, const struct node *present, struct s3_limits *out);
-/* Adds the limit for a copy of the file @from, if the bucket of @at has a grant that is newer than its snapshot or that left it out. */
+/* Adds the limit for a copy of the file @from, if the bucket of @at has a grant that may not have covered it. */
 int replacement_limits_withhold(struct request *rq, const struct pathfs_path *at, const struct path *from, struct s3_limits *limits);
 /* Adds "withheld" to @report, which it returns, if a grant leaves out the restored @path or may leave out files in it. */
 json_t *replacement_report_withheld(struct request *rq, const struct path *path, json_t *report);

@@ -375,8 +375,11 @@ def withheld_from_a_snapshot(r: Rig) -> None:
         assert r.b.keys(bucket) == sorted(['kept', *keys]) and r.b.head(f'/{bucket}/versions')['Content-Type'] == 'text/x-old'
         assert json.loads(r.cluster.tercet('snapshot', 'restore', '--json', top, 'before').stdout)['restored'] == 0
         check_withheld(r, bucket, kind, ['kept'], keys)
-        shell(top, 'mkdir .snapshots/after; rm http')
+        shell(top, 'mkdir .snapshots/after; echo newer >http')
         assert 'is withheld' not in r.cluster.tercet('snapshot', 'restore', top, 'after').stdout and 'http' in public(r, bucket)
+        shell(top, 'chmod o= http; rm http')  # A policy ignores modes.
+        output = r.cluster.tercet('snapshot', 'restore', top, 'after').stdout
+        assert ('is withheld' in output, 'http' in public(r, bucket)) == (kind == 'acl', kind == 'policy'), output
 
 
 @suite.case
