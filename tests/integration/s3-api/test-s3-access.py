@@ -508,7 +508,7 @@ def sealed_later(r: Rig) -> None:
 
 
 def withholds(r: Rig, *command: str) -> bool:
-    return 'put that again to publish it' in r.cluster.tercet(*command).stdout
+    return 'ACL or policy again to publish it' in r.cluster.tercet(*command).stdout
 
 
 def http_withholds(r: Rig, target: str) -> bool:
