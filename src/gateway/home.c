@@ -5,7 +5,7 @@
 /* Every user has a name, because a bucket keeps only what a named user deletes, and not the gateway's own temporary files. */
 struct pathfs_user user_identity(const struct user *user)
 {
-    const char *name = user->name[0] ? user->name : "anonymous";
+    const char *name = user->name && user->name[0] ? user->name : "anonymous";
 
     return (struct pathfs_user){.name = name, .mapped = user->mapped, .uid = user->uid, .gid = user->gid};
 }
