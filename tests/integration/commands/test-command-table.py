@@ -26,7 +26,7 @@ ARGUMENTS = {
     'trash restore': D + '/deleted', 'trash keep': D + ' 9d', 'versions': D + '/file --restore=old', 'clone': D + ' /mnt/t/clone',
     'quota set': D + ' --files=77', 'mirror add': 'new %s /srv/other' % D, 'mirror settings': '/srv/copy/settings.json ' + D,
     'top': '--count=1', 'stats': '--count=1', 'node maintenance': '2 on', 'node fast': '1 /srv/disk2', 'meta add': '9 tcp://m9:7101',
-    'node kind': '2 hdd', 'class edit': 'default --disks=any',
+    'node kind': '2 hdd', 'class edit': 'default --disks=any', 'damaged repair': D + '/file /etc/hosts',
     'meta dump': '/srv/dump', 'meta load': '/srv/dump', 'client evict': '1', 'replicas': '2', 'names': 'sync',
     'key new': '--replace', 'key install': '--replace', 'key add': 'new', 'key plaintext': 'everywhere',
     'gateway user': 'new', 'gateway token': 'new',
