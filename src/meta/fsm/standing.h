@@ -84,7 +84,8 @@ static inline const struct inode *ancestor_next(struct fsm *f, const struct inod
 }
 
 /* Visits @start, unless it is NULL, and then its ancestors as ancestor_next() returns them. The cost does not depend on the depth. */
-#define FOR_EACH_ANCESTOR(at, f, start, rule, stop) for (const struct inode *at = (start); at; at = ancestor_next(f, at, rule, stop))
+#define FOR_EACH_ANCESTOR(at, f, start, rule, stop) /* NOLINTNEXTLINE(bugprone-macro-parentheses): @at is declared here. */ \
+    for (const struct inode *at = (start); (at); (at) = ancestor_next(f, at, rule, stop))
 
 /* Returns whether the inode @ino is @in, which may be NULL, or one of its ancestors. */
 bool ancestors_include(struct fsm *f, const struct inode *in, enum ancestry rule, uint64_t ino);

@@ -96,7 +96,7 @@ static bool may_read(const struct inode *dir, uint32_t uid)
 
 static bool in_tree(const struct inode *dir)
 {
-    return inode_is(dir, STANDING_LINKED) && S_ISDIR(dir->mode);
+    return dir && S_ISDIR(dir->mode) && inode_is(dir, STANDING_LINKED);
 }
 
 /* ---- paths ---- */
