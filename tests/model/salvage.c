@@ -10,7 +10,8 @@
  * given, may take effect at any later time on any node. A trim that is given after the copy was made spares it, as for any clone.
  *
  * Checked: the unknown write is not deleted before the operator has accepted, nor ever afterwards, because it must have been saved by
- * then. If the file is still there, it is listed. A file without such a write is not listed.
+ * then. If the file is still there, it is listed. A file without such a write is not listed. The restored metadata calls the file clean
+ * (PROTOCOL 7), but no client reads it from a single node that lacks the write.
  */
 #include "common/base/base.h"
 #include "model/explore.h"
@@ -25,6 +26,9 @@ enum {
     OFF_NOTE = 1 << 3,
     OFF_GENERATION = 1 << 4,
     OFF_COMPLETE = 1 << 5,
+    OFF_DOUBT = 1 << 6,
+    OFF_LEASE = 1 << 7,
+    OFF_FINDING = 1 << 8,
 };
 
 static const struct model_rule rules[] = {
@@ -34,6 +38,9 @@ static const struct model_rule rules[] = {
     {"note", "a file's restored epoch is recorded before it changes"},
     {"generation", "nodes answer with what they had before the restore"},
     {"complete", "the restore is accepted only after the comparison"},
+    {"doubt", "no file counts as clean before it has been compared"},
+    {"lease", "a write lease before the comparison ends the clean mark"},
+    {"finding", "a difference ends the clean mark"},
 };
 
 struct state {
@@ -45,6 +52,7 @@ struct state {
     uint8_t deferred, doomed; /* a trim waits in the metadata; the nodes have been told that they may delete the write */
     uint8_t answered, seen_lost, seen_new; /* in the leader's memory */
     uint8_t listed, saved;
+    uint8_t clean; /* the mark in the inode */
 };
 
 static void trim(struct state *n, unsigned off)
@@ -61,7 +69,10 @@ static void clients(const struct state *s, unsigned off, struct explorer *x)
 
     if (!s->exists)
         return;
+    if (s->clean && (s->phase != COMPARING || s->written || (off & OFF_DOUBT)) && s->lost_write && s->has != ALL)
+        model_violation(x, "a client reads the file from the one node that lacks the write");
     n.written = true;
+    n.clean = s->clean && (s->phase != COMPARING || (off & OFF_LEASE));
     trim(&n, off);
     model_emit(x, &n, "a client writes, which masks what is beyond the size");
     n = *s;
@@ -101,6 +112,7 @@ static void leader(const struct state *s, unsigned off, struct explorer *x)
         bool newer = s->seen_new || (s->seen_lost && !(s->exists && s->written && (off & OFF_NOTE)));
 
         n.saved = newer;
+        n.clean = s->clean && (!newer || (off & OFF_FINDING));
         n.listed = newer && s->exists;
         n.phase = newer ? WAITING : RELEASED;
         if (s->exists && n.listed != s->lost_write)
@@ -127,7 +139,7 @@ static void expand(const void *state, unsigned off, struct explorer *x)
 
     for (unsigned has = 0; s->phase == START && has <= ALL; has++) {
         for (unsigned exists = 0; exists < 2 && model_bits(has) != 1; exists++) {
-            struct state n = {.phase = COMPARING, .lost_write = has != 0, .has = has, .exists = exists};
+            struct state n = {.phase = COMPARING, .lost_write = has != 0, .has = has, .exists = exists, .clean = exists};
 
             model_emit(x, &n, "restore %s the inode; the newer write is on the nodes %o", exists ? "with" : "without", has);
         }

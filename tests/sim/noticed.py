@@ -24,6 +24,7 @@ CASES = {
     'RIGHTS': ('unit/test-rights', 'every_message'),
     'SHARE_NAMED': ('unit/test-rights', 'for_one_directory'),
     'COPY_MODIFIED': ('sim/test-cases-restore', 'journal_outdated'),
+    'CLEAN_COMPARED': ('sim/test-cases-restore', 'reader_distrusts_a_lagging_replica'),
     'JOURNAL_JUDGED': ('sim/test-cases-restore', 'journal_outdated'),
     'JOURNAL_WITHHELD': ('sim/test-cases-restore', 'journal_outdated'),
     'SHARE_MADE': ('unit/test-shares', 'names_stay'),

@@ -682,26 +682,86 @@ static void check_one_of_three(bool recover)
 }
 BOTH_WAYS(one_node_of_three, check_one_of_three)
 
-/* The restored state calls the file clean, and the node that has missed the overwrite is the only one to answer for a while. */
-static void check_lagging_replica(bool recover)
+/* ---- clean files (7) ---- */
+
+/* The restored state calls the file clean, but the first node has missed an overwrite since. The comparison ends only if @compared. */
+static void miss_overwrite(struct story *t, bool recover, bool compared)
+{
+    start(t, recover, 3);
+    mark(t);
+    store_kill(&t->s.c->stores[0]);
+    t->fill = 'b';
+    ck_assert_int_eq(run(t, 0, put), 0);
+    scene_run(&t->s, 3000);
+    t->s.holds[0] = (struct hold){MSG_CHUNK_SURVEY, WIRE_REPLY, NULL, UINT64_MAX, compared ? 0 : UINT32_MAX};
+    fail_and_restore(t);
+}
+
+/* The first node is the only one to answer for a while. */
+static void read_from_lagging_replica(struct story *t, unsigned client, int (*step)(struct actor *a, struct story *t))
+{
+    nodes_pause(t, 1, 3, true);
+    store_boot(&t->s.c->stores[0]);
+    step_begin(t, client, step);
+    scene_run(&t->s, 5000);
+    nodes_pause(t, 1, 3, false);
+    ck_assert_int_eq(step_end(t), LEN);
+}
+
+static void check_lagging_writer(bool recover)
+{
+    struct story t;
+
+    miss_overwrite(&t, recover, true);
+    read_from_lagging_replica(&t, 0, count);
+}
+BOTH_WAYS(writer_distrusts_a_lagging_replica, check_lagging_writer)
+
+static void check_lagging_reader(bool recover)
+{
+    struct story t;
+
+    miss_overwrite(&t, recover, false);
+    read_from_lagging_replica(&t, 1, count);
+    miss_overwrite(&t, recover, true);
+    restore_accept(t.restorer);
+    read_from_lagging_replica(&t, 1, count);
+}
+BOTH_WAYS(reader_distrusts_a_lagging_replica, check_lagging_reader)
+
+static int take_snapshot(struct actor *a, struct story *t TC_UNUSED)
+{
+    return a_snapshot(a, root(a), "kept");
+}
+
+/* The snapshot is taken before the comparison has found the overwrite. */
+static void check_lagging_snapshot(bool recover)
+{
+    struct story t;
+
+    miss_overwrite(&t, recover, false);
+    ck_assert_int_eq(run(&t, 1, take_snapshot), 0);
+    t.s.holds[0].times = 0;
+    restore_accept(t.restorer);
+    read_from_lagging_replica(&t, 1, count_in_kept);
+}
+BOTH_WAYS(snapshot_distrusts_a_lagging_replica, check_lagging_snapshot)
+
+/* One replica is enough for a file that the comparison has confirmed, also in a snapshot. */
+static void check_confirmed(bool recover)
 {
     struct story t;
 
     start(&t, recover, 3);
+    ck_assert_int_eq(run(&t, 0, take_snapshot), 0);
     mark(&t);
-    store_kill(&t.s.c->stores[0]);
-    t.fill = 'b';
-    ck_assert_int_eq(run(&t, 0, put), 0);
-    scene_run(&t.s, 3000);
     fail_and_restore(&t);
+    restore_accept(t.restorer);
     nodes_pause(&t, 1, 3, true);
-    store_boot(&t.s.c->stores[0]);
-    step_begin(&t, 0, count);
-    scene_run(&t.s, 5000);
-    nodes_pause(&t, 1, 3, false);
-    ck_assert_int_eq(step_end(&t), LEN);
+    ck_assert_int_eq(run(&t, 1, count), LEN);
+    ck_assert_int_eq(run(&t, 1, count_in_kept), LEN);
 }
-BOTH_WAYS(writer_distrusts_a_lagging_replica, check_lagging_replica)
+BOTH_WAYS(confirmed_file_needs_one_replica, check_confirmed)
 
 int main(void)
 {
@@ -709,7 +769,9 @@ int main(void)
                                   nothing_lost, open_at_the_time, slow_load, queued_trim_spares_what_is_held,
                                   restore_that_only_silent_nodes_know, restore_without_nodes,
                                   snapshot_deleted, snapshot_deletion_known_to_one,
-                                  journal_outdated, journal_hot, data_has_moved, one_node_of_three, writer_distrusts_a_lagging_replica};
+                                  journal_outdated, journal_hot, data_has_moved, one_node_of_three, writer_distrusts_a_lagging_replica,
+                                  reader_distrusts_a_lagging_replica, snapshot_distrusts_a_lagging_replica,
+                                  confirmed_file_needs_one_replica};
 
     return cases_run("restore", tests, ARRAY_SIZE(tests));
 }

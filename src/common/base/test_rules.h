@@ -260,6 +260,7 @@
     X(ERROR_UNHEARD, "4.5: a loss that nobody was told is told to who opens the file later (off: if none had it open)") \
     X(RECALL, "3.1: changes and grants of X wait for recalls (off: nothing is recalled)") \
     X(COPY_MODIFIED, "1.13: every modified file is copied to lost+found (off: only one whose size has changed)") \
+    X(CLEAN_COMPARED, "7: a restored clean mark counts once the comparison has confirmed it (off: at once and for good)") \
     X(JOURNAL_JUDGED, "1.14: an outdated journal is renamed after a restore (off: every journal stays as it was restored)") \
     X(JOURNAL_WITHHELD, "1.14: clients wait for the verdict on a journal (off: they find it at once)") \
     X(LEASE_READ, "1.3: reads only inside the leader lease (off: whenever it leads)") \

@@ -18,6 +18,7 @@
 
 #include "common/base/test_rules.h"
 #include "meta/class/class.h"
+#include "meta/fsm/fsm_salvage.h"
 
 #define HOUR_NS (3600 * NS_PER_S)
 #define CUTS_PER_HOUR 60u /* Below LEVEL_RETENTION, a file with this many new states gets none from a truncate. */
@@ -161,7 +162,7 @@ static struct inode *state_new(struct fsm *f, uint64_t file, const struct inode 
     state->state = (struct inode_state){.file = file, .below = shown_gen(f, in) + 1};
     state->size = in->size;
     state->bound = inode_reach(in);
-    state->clean = in->clean;
+    state->clean = salvage_confirms_clean(f, in);
     state->btime = f->now;
     state->n_horizon = in->n_horizon;
     memcpy(state->horizon, in->horizon, in->n_horizon * sizeof(in->horizon[0]));

@@ -90,6 +90,7 @@ static void epoch_advance(struct fsm *f, struct inode *in)
 void epoch_next(struct fsm *f, struct inode *in)
 {
     salvage_note(f, in);
+    in->clean = salvage_confirms_clean(f, in);
     epoch_advance(f, in);
 }
 

@@ -51,10 +51,10 @@ void attr_fill(struct fsm *f, uint64_t session, const struct inode *in, struct w
         .absent_from = in->absent_from,
         .absent_to = in->absent_to,
         .entered = in->entered,
-        .data_state = dead               ? DATA_UNSIZED
-                      : in->unclean_from ? DATA_UNCLEAN
-                      : in->clean        ? DATA_CLEAN
-                                         : DATA_SETTLED,
+        .data_state = dead                            ? DATA_UNSIZED
+                      : in->unclean_from              ? DATA_UNCLEAN
+                      : salvage_confirms_clean(f, in) ? DATA_CLEAN
+                                                      : DATA_SETTLED,
         .flags = lease_held(f, in) && (dead || in->lease.session != session) ? ATTR_HELD : 0,
     };
     if (in->n_horizon) {

@@ -83,6 +83,8 @@ static bool file_examine(struct fsm *f, struct scan *s, struct risk_item *item)
     if (!in)
         return false;
     attr_fill(f, 0, in, &scratch, &attr);
+    if (in->clean && attr.data_state == DATA_SETTLED) /* What has changed since the restored state is in the comparison's own list. */
+        attr.data_state = DATA_CLEAN;
     if (s->salvage)
         salvage_describe(f, s->salvage, &attr, item);
     else

@@ -183,6 +183,34 @@ void salvage_note(struct fsm *f, const struct inode *in)
     record_set(f, file_key(in->ino), &salvage_file_row_schema, &file);
 }
 
+/* ---- clean files ---- */
+
+static bool doubts_clean_marks(const struct fsm *f)
+{
+    return fsm_level(f) >= LEVEL_POSIX && TC_RULE(CLEAN_COMPARED);
+}
+
+/* A snapshot that is newer than the restore shows the same blocks as the file did then, so it shares the verdict on the file. */
+bool salvage_confirms_clean(struct fsm *f, const struct inode *in)
+{
+    struct salvage_row row;
+    struct inode room;
+
+    if (!in->clean || !doubts_clean_marks(f) || !salvage_is_as_restored(f, in))
+        return in->clean;
+    if (ino_is_view(in->ino)) {
+        const struct snapshot *snap = view_snapshot(f, in->ino);
+
+        if (snap && snap->k <= epoch_gen(f->epoch_floor))
+            return true;
+        in = inode_peek(f, view_true_ino(f, in->ino), &room);
+        if (!in || !in->clean || !salvage_is_as_restored(f, in))
+            return false;
+    }
+    row = fsm_salvage(f);
+    return row.phase != SALVAGE_COMPARING || in->ino < row.cursor;
+}
+
 /* ---- comparing ---- */
 
 static uint64_t table_range(struct fsm *f, uint8_t table, uint64_t from, uint64_t to, uint32_t max, void (*add)(void *arg, uint64_t ino),
@@ -409,11 +437,15 @@ static void writes_record(struct fsm *f, const struct salvage_finding *found, bo
 static void finding_record(struct fsm *f, struct salvage_row *row, struct inode *root, const struct salvage_finding *found)
 {
     struct salvage_file_row file = salvage_file(f, found->ino);
-    const struct inode *in = fsm_inode_get(f, found->ino);
+    struct inode *in = fsm_inode_get(f, found->ino);
     bool counted = file.judged >= row->since && file.risk != RISK_NONE;
 
     if (file.judged == row->generation)
         return;
+    if (in && in->clean && doubts_clean_marks(f)) { /* No client has been told that it is clean, so none needs a recall. */
+        in->clean = false;
+        inode_dirty(f, in);
+    }
     if (found->risk != RISK_NONE && !counted)
         (*(in && in->nlink ? &row->files : &row->deleted))++;
     if (found->risk != RISK_NONE || !counted)

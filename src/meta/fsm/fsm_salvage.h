@@ -57,6 +57,8 @@ bool salvage_withholds(struct fsm *f, uint64_t dir, struct wire_str name, uint64
 void salvage_begin(struct fsm *f);
 /* Records the restored attributes of @in. Call it before the file first changes after a restore, or is reclaimed. */
 void salvage_note(struct fsm *f, const struct inode *in);
+/* Returns whether @in is clean (PROTOCOL 7). A mark from before a restore does not count until the comparison has confirmed it. */
+bool salvage_confirms_clean(struct fsm *f, const struct inode *in);
 /* Returns true if it has stored this trim for later, in which case the caller must not send it to the nodes. */
 bool salvage_defers(struct fsm *f, uint64_t ino, uint64_t size, uint64_t epoch, uint64_t reach);
 /* Defers @row, a trim that was pending in the restored state. The data of a file that was deleted by then is not saved. */

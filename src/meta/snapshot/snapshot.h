@@ -136,6 +136,8 @@ int op_schedule(struct fsm *f, const struct cmd_schedule *cmd);
 uint64_t view_ino(uint32_t slot, uint64_t ino);
 /* Returns the view of @ino in the same snapshot as @beside, or @ino itself if @beside is not a view. */
 uint64_t view_beside(uint64_t beside, uint64_t ino);
+/* Returns the number of the inode that @view shows, including its share. */
+uint64_t view_true_ino(struct fsm *f, uint64_t view);
 /* Returns the snapshot of the view @ino, or NULL if there is none or it has been deleted. */
 const struct snapshot *view_snapshot(const struct fsm *f, uint64_t ino);
 /*

@@ -143,8 +143,6 @@ void known_parents_forget(struct past *p);
 /* ---- fsm_mirror.c ---- */
 /* Returns whether @s, which may be NULL, includes the shares below its directory. Only the snapshots of mirrors do. */
 bool snapshot_shows_shares(const struct fsm *f, const struct snapshot *s);
-/* Returns the number of the inode that @view shows, including its share. */
-uint64_t view_true_ino(struct fsm *f, uint64_t view);
 /* Returns whether @removal is an ordinary user's request to delete a mirror's snapshot. */
 bool mirror_holds(const struct fsm *f, const struct snapshot_req *removal);
 /* Returns the faults that the new snapshot @s inherits from the previous one of its mirror. */
