@@ -383,6 +383,37 @@ START_TEST(silent_nodes_cause_a_warning)
 }
 END_TEST
 
+/* The same state is recovered at various ages, each time with one node. Whatever the ages, two nodes never get the same numbers. */
+START_TEST(restores_by_different_nodes_share_no_numbers)
+{
+    static const char *const silent[] = {"23", "13", "12"};
+    static const unsigned days[] = {0, 1, 2, 3, 4, 6, 20, 31, 32, 34, 500, 1000};
+    size_t owner[257] = {0}; /* of each number of bumps */
+
+    for (size_t i = 0; i < ARRAY_SIZE(silent) * ARRAY_SIZE(days); i++) {
+        const size_t node = 1 + (i % ARRAY_SIZE(silent));
+        struct restore_plan plan;
+        struct buf *map;
+        uint64_t bumps;
+
+        start(8, 3);
+        OK(APPLY(&saved, CMD_LEVEL, cmd_level, .level = LEVEL_POSIX));
+        newest = map_of(&live);
+        plan = restore_plan(&(struct older_state){.replicas = 3}, &(struct nodes_answer){newest, true, is_not_in, silent[node - 1]});
+        map = restore_map_encode(newest, &plan);
+        OK(APPLY(&saved, CMD_RECOVER, cmd_recover, {map->data, map->len}, days[i / ARRAY_SIZE(silent)] * UINT64_C(86400) * NS_PER_S));
+        bumps = fsm_bump_ino(saved.f) >> 32;
+        ck_assert(bumps > 4 && bumps < ARRAY_SIZE(owner) && fsm_map_epoch(saved.f) / MAP_LEAP == bumps);
+        ck_assert_msg(!owner[bumps] || owner[bumps] == node, "nodes %zu and %zu both end after %u bumps", owner[bumps], node,
+                      (unsigned)bumps);
+        owner[bumps] = node;
+        buf_unref(map);
+        teardown();
+    }
+    start(8, 3);
+}
+END_TEST
+
 START_TEST(silent_holders)
 {
     static const struct {
@@ -470,6 +501,7 @@ int main(void)
     tcase_add_test(tc, largest_tables);
     tcase_add_loop_test(tc, most_placement_groups, 0, WAYS);
     tcase_add_test(tc, silent_nodes_cause_a_warning);
+    tcase_add_test(tc, restores_by_different_nodes_share_no_numbers);
     tcase_add_loop_test(tc, silent_holders, 0, 5);
     tcase_add_loop_test(tc, abandoned_nodes_leave_vacancies, 0, WAYS);
     suite_add_tcase(s, tc);

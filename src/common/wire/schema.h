@@ -1030,7 +1030,8 @@ WIRE_DECLARE(snapshot_set, SNAPSHOT_SET)
     S(replication, target, 21, false) /* during a change; n, w and r are then 0, so that older programs reject the map (PROTOCOL 6.9) */ \
     F(u64s, survivors, 22, false) /* the live sessions below dead_below, ascending (PROTOCOL 2.4) */ \
     F(bin, classes, 23, false) /* an encoded class_map (classes.h), for servers alone; empty if there has never been a class */ \
-    F(u64, reached, 24, false) /* from a node, and in a restore's entry: an epoch that other nodes may have reached (PROTOCOL 1.10) */
+    F(u64, reached, 24, false) /* from a node, and in a restore's entry: an epoch that other nodes may have reached (PROTOCOL 1.10) */ \
+    F(u32, witness, 25, false) /* in the entry of a restore with too few nodes: the lowest node number that responded (PROTOCOL 1.10) */
 WIRE_DECLARE(cluster_map, CLUSTER_MAP)
 
 /* When a change of a name is durable, on mounts that do not say it themselves (PROTOCOL 11). 0 is that of clusters formatted before there

@@ -25,6 +25,7 @@
 /* This time uses up fewer generations than bump_generations() adds for one bump. */
 #define AGE_OF_A_LEAP_NS (UINT64_C(2) * 86400 * NS_PER_S)
 #define TIMES_MAX 256 /* whatever the clocks and the nodes claim; the inode numbers suffice for 4096 bumps */
+#define LANES 16      /* node numbers that lead to different numbers of bumps */
 
 struct map *bump_newer_map(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch)
 {
@@ -38,23 +39,27 @@ struct map *bump_newer_map(struct fsm *f, struct wire_bin stores_map, uint64_t o
     return m;
 }
 
-static uint64_t epoch_reached(struct fsm *f, struct wire_bin stores_map)
+/* Restores that know nothing of each other have different witnesses, so they end after different numbers of bumps. */
+static uint32_t times_in_lane(uint64_t own_epoch, uint32_t times, uint32_t witness)
 {
-    struct cluster_map msg;
-
-    if (fsm_level(f) < LEVEL_POSIX || wire_decode(slice_of(stores_map.p, stores_map.n), &cluster_map_schema, &f->arena, &msg) < 0)
-        return 0;
-    return msg.reached;
+    times = MIN(times, (uint32_t)(TIMES_MAX - LANES));
+    return times + (uint32_t)((witness % LANES + LANES - (own_epoch / LEAP_SMALL + times) % LANES) % LANES);
 }
 
 uint32_t bump_factor(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch, const struct map *newer, uint64_t age)
 {
-    const uint64_t reached = epoch_reached(f, stores_map), ahead = MAX(reached, newer ? newer->epoch : own_epoch) - own_epoch;
+    struct cluster_map msg;
+    uint64_t ahead;
+    uint32_t times;
 
     if (fsm_level(f) < LEVEL_RECOVER)
         return 1;
+    if (fsm_level(f) < LEVEL_POSIX || wire_decode(slice_of(stores_map.p, stores_map.n), &cluster_map_schema, &f->arena, &msg) < 0)
+        msg = (struct cluster_map){0};
+    ahead = MAX(msg.reached, newer ? newer->epoch : own_epoch) - own_epoch;
     /* The age is included here, so that the map's epoch also tells the next restore how far the generations were bumped. */
-    return (uint32_t)MIN(1 + (ahead / (LEAP_SMALL / 2) + 1) / 2 + age / AGE_OF_A_LEAP_NS, (uint64_t)TIMES_MAX);
+    times = (uint32_t)MIN(1 + (ahead / (LEAP_SMALL / 2) + 1) / 2 + age / AGE_OF_A_LEAP_NS, (uint64_t)TIMES_MAX);
+    return msg.witness ? times_in_lane(own_epoch, times, msg.witness) : times;
 }
 
 void bump_counters(struct fsm *f, const struct fsm *old, uint64_t age, uint32_t times)

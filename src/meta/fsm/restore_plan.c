@@ -154,13 +154,26 @@ static struct restore_plan choose_placement(const struct older_state *o, const s
     return (struct restore_plan){.placement = silent ? PLACEMENT_OWN : PLACEMENT_NODES, .node = silent};
 }
 
+static uint32_t first_responder(const struct nodes_answer *a)
+{
+    uint32_t node = 0;
+
+    for (const struct map_store *st = a->newest->stores; st < a->newest->stores + a->newest->n_stores; st++) {
+        if (st->state != STORE_REPLACED && (!node || st->node < node) && a->has_map(a->arg, st->endpoint))
+            node = st->node;
+    }
+    return node;
+}
+
 struct restore_plan restore_plan(const struct older_state *o, const struct nodes_answer *a)
 {
     struct restore_plan plan = choose_placement(o, a);
 
     plan.reached = a->newest->reached;
-    if (silent_node(o, a))
+    if (silent_node(o, a)) {
         plan.reached = MAX(plan.reached, MAX(a->newest->epoch, o->map_epoch)) + UNSEEN_BUMPS * MAP_LEAP;
+        plan.witness = first_responder(a);
+    }
     return plan;
 }
 
@@ -178,6 +191,7 @@ struct buf *restore_map_encode(const struct map *newest, const struct restore_pl
     msg.has_keys = false;
     msg.dead.n = msg.survivors.n = 0;
     msg.reached = plan->reached;
+    msg.witness = plan->witness;
     if (plan->placement != PLACEMENT_NODES)
         msg.sets.n = msg.pg_set_of.n = msg.pg_epochs.n = 0;
     b = wire_encode(&cluster_map_schema, &msg);

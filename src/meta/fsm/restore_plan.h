@@ -45,6 +45,7 @@ struct restore_plan {
     uint32_t node;            /* If the restore is allowed, this is not 0 when too few nodes have answered to confirm the placement. */
     enum placement placement; /* If it is allowed, this is not AUTO. */
     uint64_t reached;         /* The silent nodes may have a map with this epoch, whoever has chosen the placement. */
+    uint32_t witness;         /* If too few nodes have answered, this is the lowest number among those that have. Otherwise it is 0. */
 };
 
 /* What the absence of some nodes means for the holder groups (PROTOCOL 23.6). */
