@@ -250,7 +250,8 @@ void quota_statfs(struct meta_server *s, uint64_t ino, struct statfs_res *res)
         uint64_t left = limit > used ? limit - used : 0;
 
         res->bytes_free = MIN(res->bytes_free, left);
-        res->bytes_unsettled = MIN(res->bytes_unsettled, left - res->bytes_free);
+        res->bytes_trash = MIN(res->bytes_trash, left - res->bytes_free); /* Emptying the trash makes no room in a quota. */
+        res->bytes_unsettled = MIN(res->bytes_unsettled, left - res->bytes_free - res->bytes_trash);
         res->bytes_used = used;
         res->bytes_total = MAX(limit, used);
     }

@@ -554,6 +554,8 @@ def refused_requests(r: Rig) -> None:
     r.a.put('/refused-lock', x_amz_bucket_object_lock_enabled='true')
     r.bucket('refused-quota')
     r.a.put('/refused/f')
+    r.a.put('/refused/deleted', bytes(200000))     # The space of the trash is not available to a quota.
+    r.a.request('DELETE', '/refused/deleted').expect(204)
     shell(r.mount + '/s3', 'mkdir -p refused-lock/d/e refused-quota/d/e')
     r.cluster.tercet('quota', 'set', top + '-quota', '--bytes=1K')
     set_acl(r, '/refused-worm', 'public-read')
@@ -574,6 +576,9 @@ def refused_requests(r: Rig) -> None:
             ('PUT', '/refused-quota/d', bytes(100000), {}, {})):
         response = r.a.request(method, path, body, query, **headers)
         assert response.status >= 400 and state() == before, (path, headers, response.body)
+    url, _, headers = r.a.prepare('PUT', '/refused-quota/d', form='UNSIGNED-PAYLOAD')
+    r.a.send('PUT', url, iter([bytes(100000)]), headers).expect(403, 'QuotaExceeded')     # Its length is not announced.
+    assert state() == before
 
 
 CASES = [

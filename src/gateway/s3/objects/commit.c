@@ -63,22 +63,26 @@ int s3_commit_check(struct s3_request *r)
     return (int)s3_may_replace(r->resolved);
 }
 
-int s3_commit_prepare(struct s3_request *r, uint64_t size, struct pathfs_temp **ret_temp)
+static int check_space(struct s3_request *r, uint64_t size)
 {
     const struct s3_resolved *t = r->resolved;
-    int status = 0;
+    const struct s3_object *replaced = s3_key_versioning(t) == VERSIONING_ENABLED ? NULL : s3_resolved_object(t);
+    const uint64_t growth = size - (replaced ? MIN(size, s3_object_size(replaced)) : 0);
+    const int status = PATHFS_CALL(r->f, tc_check_space, t->steps[MIN(t->n_steps, t->path.n) - 1].ino, growth, pathfs_on_status);
+
+    return status == -TC_E_NOSPC ? S3_NO_ROOM : status;
+}
+
+int s3_commit_prepare(struct s3_request *r, uint64_t size, struct pathfs_temp **ret_temp)
+{
+    int status;
 
     size = size == S3_LENGTH_UNKNOWN ? 0 : size;
     if (r->s3->files->upload_max && size > r->s3->files->upload_max)
         return S3_TOO_LARGE;
     s3_scratch_prepare(r->s3);
-    if (size >= QUOTA_CHECKED_MIN || replaces_directory(t)) { /* A directory is deleted before the rename can be refused. */
-        const struct s3_object *replaced = s3_key_versioning(t) == VERSIONING_ENABLED ? NULL : s3_resolved_object(t);
-        uint64_t growth = size - (replaced ? MIN(size, s3_object_size(replaced)) : 0);
-
-        status = PATHFS_CALL(r->f, tc_check_space, t->steps[MIN(t->n_steps, t->path.n) - 1].ino, growth, pathfs_on_status);
-    }
-    return status == -TC_E_NOSPC ? S3_NO_ROOM : status ? status : pathfs_temp_create(r->f, 0, ret_temp);
+    status = size >= QUOTA_CHECKED_MIN ? check_space(r, size) : 0;
+    return status ? status : pathfs_temp_create(r->f, 0, ret_temp);
 }
 
 static int check_target(void *arg, const struct node *target, struct expected *ret_expect)
@@ -163,8 +167,9 @@ static int take_key(struct s3_request *r, struct pathfs_temp *temp, struct s3_ob
         incomplete = t->n_steps < t->path.n + t->path.dir;
         if (incomplete)
             continue;
-        if (replaces_directory(t)) {
+        if (replaces_directory(t)) { /* It is deleted before the rename can be refused. */
             status = s3_lock_check_policy(r);
+            status = status ? status : check_space(r, o->node.size);
             status = status ? status : s3_empty_tree_delete(r);
         }
         status = status ? status : temp ? publish_file(r, temp, o) : mark_directory(r, o);
