@@ -23,6 +23,8 @@ bool bucket_tree_open(const char *path, struct bucket_tree *out);
 void bucket_tree_close(struct bucket_tree *tree);
 /* Visits all rows, by key and newest first, which only root may do. @visit must not send requests. It returns false to stop. */
 TC_MUST_CHECK int bucket_tree_rows(struct bucket_tree *tree, bool (*visit)(void *arg, const struct version_item *row), void *arg);
+/* Returns whether the path of @tree is itself a key with a version or a delete marker that the caller may see. */
+bool bucket_tree_is_key(const struct bucket_tree *tree);
 /* Returns whether any key below the open directory @fd has a version or a delete marker, or may have. Any user may ask. */
 bool bucket_has_rows(int fd);
 

@@ -95,6 +95,14 @@ int bucket_tree_rows(struct bucket_tree *tree, bool (*visit)(void *arg, const st
     return 0;
 }
 
+bool bucket_tree_is_key(const struct bucket_tree *tree)
+{
+    const struct version_list_req req = {.has_ctx = true, .prefix = {tree->prefix, (uint32_t)strlen(tree->prefix) - 1}, .exact = true};
+    struct version_list_res res;
+
+    return *tree->prefix && mount_request(tree->top, MSG_VERSION_LIST, &req, &res) == 0 && res.items.n > 0;
+}
+
 bool bucket_has_rows(int fd)
 {
     const struct version_list_req req = {.has_ctx = true, .max = 1};

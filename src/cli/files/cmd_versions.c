@@ -404,15 +404,6 @@ static bool note_row(void *found, const struct version_item *row TC_UNUSED)
     return false;
 }
 
-/* Is the path of @tree also a key? */
-static bool has_own_rows(const struct bucket_tree *tree)
-{
-    const struct version_list_req req = {.has_ctx = true, .prefix = {tree->prefix, (uint32_t)strlen(tree->prefix) - 1}, .exact = true};
-    struct version_list_res res;
-
-    return *tree->prefix && mount_request(tree->top, MSG_VERSION_LIST, &req, &res) == 0 && res.items.n > 0;
-}
-
 /* Is @path a directory, or was it one until its keys were deleted? If it has also been a key, that takes a final slash. */
 static bool means_tree(const char *path, struct bucket_tree *tree)
 {
@@ -422,8 +413,8 @@ static bool means_tree(const char *path, struct bucket_tree *tree)
     if (*path && path[strlen(path) - 1] == '/')
         return true;
     if (lstat(path, &st) == 0)
-        return S_ISDIR(st.st_mode) && !has_own_rows(tree);
-    return geteuid() == 0 && bucket_tree_rows(tree, note_row, &found) == 0 && found && !has_own_rows(tree);
+        return S_ISDIR(st.st_mode) && !bucket_tree_is_key(tree);
+    return geteuid() == 0 && bucket_tree_rows(tree, note_row, &found) == 0 && found && !bucket_tree_is_key(tree);
 }
 
 static int run(struct context *c)

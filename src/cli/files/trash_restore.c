@@ -31,16 +31,26 @@ struct restoring {
 #define REFUSE(r, code, ...) trash_missing((r)->t, &(r)->report, (code), (r)->path, __VA_ARGS__)
 #define OUTDATED "the trash has only earlier versions of it; see tercet versions, or choose one with --id"
 
-/*
- * Whoever restores a file that exists to another place asks for an earlier version, even for one that a bucket has deleted. So does a name
- * like a%2Fb, which the trash gives only to such a version.
- */
+/* The trash gives a name like a%2Fb to a deleted version whose directory is gone. A key can have that name too, and then is meant. */
+static bool names_deleted_version(const struct trash_found *found)
+{
+    struct bucket_tree tree = {.top = -1};
+    bool is_version = strstr(found->name, "%2F");
+
+    for (size_t i = 0; i < found->entries.n; i++)
+        is_version = is_version && found->entries.items[i].superseded;
+    is_version = is_version && !(bucket_tree_open(found->path, &tree) && bucket_tree_is_key(&tree));
+    bucket_tree_close(&tree);
+    return is_version;
+}
+
+/* Whoever restores a file that exists to another place asks for an earlier version, even for one that a bucket has deleted. */
 static void entry_choose(struct restoring *r)
 {
     const struct trash_entries *l = &r->found.entries;
     const uint64_t outdated = trash_last_superseded(l->items, l->n);
     struct stat st;
-    const bool earlier = (r->t->to && lstat(r->found.path, &st) == 0 && !S_ISDIR(st.st_mode)) || strstr(r->found.name, "%2F");
+    const bool earlier = (r->t->to && lstat(r->found.path, &st) == 0 && !S_ISDIR(st.st_mode)) || names_deleted_version(&r->found);
 
     for (size_t i = 0; i < l->n; i++) {
         const struct trash_entry *e = &l->items[i];

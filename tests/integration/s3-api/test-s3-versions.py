@@ -281,6 +281,13 @@ def trash(r: VersionsRig) -> None:
         r.cluster.tercet('trash', 'restore', f'{top}/{name}')
         assert read(f'{top}/{name}') == 'deleted'
 
+    expired = upload(r.a, '/trash/a%2Fb', b'expired')     # This key really contains the text.
+    upload(r.a, '/trash/a%2Fb', b'real')
+    on_version(r.b, 'DELETE', '/trash/a%2Fb', expired).expect(204)
+    os.unlink(top + '/a%2Fb')
+    assert 'only earlier versions' in r.cluster.tercet('trash', 'restore', top + '/a%2Fb', check=False).stdout
+    assert not os.path.exists(top + '/a%2Fb')
+
 
 @suite.case
 def paging(r: VersionsRig) -> None:
