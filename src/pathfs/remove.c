@@ -218,7 +218,9 @@ static int move(struct fiber *f, struct pathfs_move *m)
     }
     if (r == 0 && versioned) {
         m->lost = false;
-        return pathfs_version_keep(f, m->to);
+        r = pathfs_version_keep(f, m->to);
+        m->unprotected = r < 0;
+        return r;
     }
     /* Without `overwrite`, the new target could be a reason to refuse, and the deletion of the old one would go unreported. */
     if (r == -TC_E_EXIST && (m->overwrite || !m->trash_id) && m->races++ < MOVE_RACES_MAX) {

@@ -27,9 +27,10 @@ struct pathfs_move {
     struct node target; /* what the caller has found at @to, and is willing to replace */
     bool overwrite;     /* The caller would replace any other target too, so it can retry after the first one has been deleted. */
 
-    bool replaced; /* Something had the name. */
-    bool lost;     /* After a failure: the target has been deleted, and could not be restored. */
-    bool partly;   /* After a failure: a part of the target has been deleted. */
+    bool replaced;    /* Something had the name. */
+    bool lost;        /* After a failure: the target has been deleted, and could not be restored. */
+    bool partly;      /* After a failure: a part of the target has been deleted. */
+    bool unprotected; /* After a failure: the file has been moved, but has not become a version. */
     uint64_t trash_id;
     unsigned races;
 };

@@ -18,7 +18,7 @@ int pathfs_version_keep(struct fiber *f, struct pathfs_name at)
 {
     const int r = pathfs_versioning(f, pathfs_versioning_at(VERSIONING_KEEP, at), (struct pathfs_user){0}, &(struct versioning_res){0});
 
-    return pathfs_is_gone(r) || r == -TC_E_CHANGED || r == -TC_E_ISDIR || r == -TC_E_MLINK || r == -TC_E_BUSY ? 0 : r;
+    return pathfs_is_gone(r) || r == -TC_E_CHANGED || r == -TC_E_ISDIR ? 0 : r;
 }
 
 int pathfs_version_list(struct fiber *f, const struct version_list_req *req, struct version_list_res *out)

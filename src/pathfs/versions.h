@@ -15,8 +15,8 @@ int pathfs_versioning(struct fiber *f, struct versioning_req req, struct pathfs_
 /* The request @op about the name @at, which may be anywhere in a versioned directory. It requires LEVEL_POSIX. */
 struct versioning_req pathfs_versioning_at(enum versioning_op op, struct pathfs_name at);
 /*
- * Makes the file that has just got the name @at a version, with the default retention. It is no error if another client has changed it
- * meanwhile, or if it cannot be a version, for example because it has hard links.
+ * Makes the file that has just got the name @at a version, with the default retention. It is no error if another client has deleted it
+ * meanwhile, or if it is not a regular file.
  */
 int pathfs_version_keep(struct fiber *f, struct pathfs_name at);
 int pathfs_version_list(struct fiber *f, const struct version_list_req *req, struct version_list_res *out);

@@ -223,7 +223,6 @@ static int verify(struct fiber *f, unsigned number)
     return n < 0 ? (int)n : 0;
 }
 
-/* The first gateway may still hold write leases from before versioning, under which its files are no versions (PROTOCOL 20.4). */
 static void change_as_file(struct fiber *f, unsigned key)
 {
     struct pathfs_move m = {.from = place(f, key, &(struct node){0}), .to = place(f, draw(KEYS), &(struct node){0}), .user.name = "user"};
@@ -249,7 +248,7 @@ static void gateway_step(struct fiber *f)
         (void)verify(f, number);
     else if (what < 9)
         restore(f, w.uploads[number]);
-    else if (what < 10 && pathfs_of(f) != &w.processes[0]->fs)
+    else if (what < 10)
         change_as_file(f, key);
     else if (pathfs_version_find(f, w.bucket, keys[key], 0, &newest) == 0 && !newest.has_attr)
         (void)erase(f, key, newest.id);

@@ -108,6 +108,12 @@ int transfer_respond(const struct transfer *t, int status)
     else if (t->move.lost)
         return exchange_error(x, 409, "destination_deleted", "repeat the request, or restore the old destination with ?restore",
                               "the old destination was deleted, but could not be replaced: %s", tc_strerror(status));
+    else if (t->move.unprotected)
+        return exchange_error(x, 409, "not_versioned", "upload it again, or lock it with tercet lock file",
+                              "the file has its new name, but it is not a version yet and has no retention: %s", tc_strerror(status));
+    else if (status == -TC_E_MLINK && S_ISREG(t->source.mode))
+        return exchange_error(x, 409, "too_many", "copy the file instead",
+                              "the file has other hard links, perhaps in the trash, and the destination's versioning or quota forbids that");
     else if (status == -TC_E_INVAL)
         return exchange_error(x, 403, "inside", "choose another destination", "a directory cannot be moved into itself");
     return status;

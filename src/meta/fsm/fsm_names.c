@@ -371,7 +371,9 @@ static int rename_locks_check(struct fsm *f, const struct rename_req *req, const
 
 static int publish_check(struct fsm *f, const struct rename_req *req, const struct names_op *op)
 {
-    return req->publishes && S_ISREG(op->inodes[NS_INODE]->mode) ? versions_upload_check(f, op->inodes[NS_DIR2], req->new_name) : 0;
+    const struct inode *in = op->inodes[NS_INODE];
+
+    return req->publishes && S_ISREG(in->mode) ? versions_upload_check(f, in, op->inodes[NS_DIR2], req->new_name) : 0;
 }
 
 /* For a file that is to replace a directory. In a bucket, deleting that frees no space and cannot be undone. */

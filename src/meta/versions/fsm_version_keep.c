@@ -51,12 +51,21 @@ static bool keeps_uploads(const struct fsm *f, const struct inode *root)
     return root && root->versioning == VERSIONING_ENABLED && fsm_level(f) >= LEVEL_POSIX;
 }
 
-int versions_upload_check(struct fsm *f, const struct inode *dir, struct wire_str name)
+int version_admit(const struct inode *in)
+{
+    return in->unclean_from ? -TC_E_BUSY : file_has_one_name(in) ? 0 : -TC_E_MLINK;
+}
+
+int versions_upload_check(struct fsm *f, const struct inode *in, const struct inode *dir, struct wire_str name)
 {
     struct inode *root = protected_root(f, dir);
     struct version_key k;
+    int r;
 
-    return !keeps_uploads(f, root) ? 0 : version_key_at(f, root, dir, name, &k) ? -TC_E_NOLCK : -TC_E_NAMETOOLONG;
+    if (!keeps_uploads(f, root))
+        return 0;
+    r = version_key_at(f, root, dir, name, &k) ? version_admit(in) : -TC_E_NAMETOOLONG;
+    return r < 0 ? r : -TC_E_NOLCK;
 }
 
 /* Returns the versioned directory that adopts the file @in before it changes, or before @by deletes it. Otherwise NULL. */

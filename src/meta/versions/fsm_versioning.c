@@ -335,15 +335,16 @@ static int restore(struct fsm *f, struct target *t, struct versioning_res *res)
 
 static int keep(struct fsm *f, struct target *t, struct versioning_res *res)
 {
-    const int r = name_change_check(t);
+    int r = name_change_check(t);
 
     if (r != 0 || !t->file)
         return r != 0 ? r : -TC_E_NOENT;
     if (!trash_is_owner(t->file, t->req->uid))
         return -TC_E_ACCES;
     if (!t->file->version) {
-        if (!file_has_one_name(t->file) || t->file->unclean_from)
-            return t->file->unclean_from ? -TC_E_BUSY : -TC_E_MLINK;
+        r = version_admit(t->file);
+        if (r < 0)
+            return r;
         version_adopt(f, &t->key, t->file);
         upload_lock(f, t->key.root, t->file, &(struct versioning_req){0});
     }

@@ -82,23 +82,32 @@ void versioning_waits(struct meta_op *op)
         (void)op_wait_x(op, dir, RECALL_DOWNGRADE);
 }
 
-/* Returns who deletes or replaces the file with the name number @i of @op, or NULL. */
-static const struct deleter *deleter_of(const struct meta_op *op, unsigned i)
+/* Returns who has sent the unlink or rename @op, or NULL. */
+static const struct deleter *sender_of(const struct meta_op *op)
 {
     const struct unlink_req *unlink = op->msg;
     const struct rename_req *rename = op->msg;
 
     if (op->type == MSG_UNLINK)
         return unlink->has_deleter ? &unlink->deleter : NULL;
-    return op->type == MSG_RENAME && i == 1 && rename->has_deleter ? &rename->deleter : NULL;
+    return op->type == MSG_RENAME && rename->has_deleter ? &rename->deleter : NULL;
 }
 
+/* A gateway, whose users have names, gives up its own write lease too. */
 void versions_recall(struct meta_op *op)
 {
+    const struct deleter *by = sender_of(op);
     struct fsm_lease f;
 
     for (unsigned i = 0; i < ARRAY_SIZE(op->named); i++) {
-        if (op->named[i] && fsm_lease(op->s->fsm, op->named[i], &f) && fsm_would_be_version(op->s->fsm, op->named[i], deleter_of(op, i)))
+        const bool is_deleted = op->type != MSG_RENAME || i == 1;
+
+        if (!op->named[i] || !fsm_lease(op->s->fsm, op->named[i], &f) ||
+            !fsm_would_be_version(op->s->fsm, op->named[i], is_deleted ? by : NULL))
+            continue;
+        if (by && by->user.n && f.session == op->session)
+            x_recall(op->s, op, op->named[i], &f, RECALL_ALL);
+        else
             (void)op_wait_x(op, op->named[i], RECALL_ALL);
     }
 }

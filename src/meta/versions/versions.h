@@ -24,8 +24,10 @@ bool version_detach(struct fsm *f, struct inode *in, const struct dentry *at);
 void version_unlinked(struct fsm *f, struct inode *in, const struct dentry *at, const struct deleter *by);
 /* Gives the file @in, which has one name below the versioned directory @root, a row if it has none. False: S3 cannot write its key. */
 bool version_adopt_file(struct fsm *f, struct inode *root, struct inode *in);
-/* Would a gateway's upload to @name in @dir have to become a version? Returns 0 if not, NOLCK if so, or NAMETOOLONG. */
-int versions_upload_check(struct fsm *f, const struct inode *dir, struct wire_str name);
+/* Would a gateway's upload @in have to become a version as @name in @dir? Returns 0 if not, NOLCK if so, or why it cannot. */
+int versions_upload_check(struct fsm *f, const struct inode *in, const struct inode *dir, struct wire_str name);
+/* Returns MLINK or BUSY if the file @in cannot get a row itself. */
+int version_admit(const struct inode *in);
 /* Call this after @in has got a name in @dir, by a move from the directory @from unless that is NULL. */
 void versions_note_name(struct fsm *f, struct inode *in, const struct inode *from, const struct inode *dir);
 /* Would @ino be a version, or become one when @by deletes it, if it had no write lease? @by may be NULL. */

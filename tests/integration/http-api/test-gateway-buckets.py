@@ -283,6 +283,32 @@ def keeps_all_files(s):
 
 
 @suite.case
+def own_write_lease(s):
+    """The gateway still has the write leases of what it has uploaded just before versioning was enabled."""
+    top = '/files/s3/leased/'
+    s.s3.request('PUT', '/leased').expect()
+    for name in 'deleted', 'moved-over', 'source':
+        assert s.ask('PUT', top + name, name.encode())[0] == 201
+    set_versioning(s.s3, 'leased').expect()
+    assert s.ask('DELETE', top + 'deleted')[0] == 204
+    assert s.ask('MOVE', top + 'source', Destination=top + 'moved-over')[0] == 204
+    assert all(s.kept(top + name) == [name.encode()] for name in ('deleted', 'moved-over'))
+
+
+@suite.case
+def hard_links(s):
+    """A file with another name, even in the trash, can be neither a version nor locked."""
+    d, top = s.bucket('links', locked=True), '/files/s3/links/'
+    write(s.top + '/linked', 'linked')
+    os.link(s.top + '/linked', s.top + '/link')
+    s.refused(409, 'too_many', 'MOVE', '/files/linked', Destination=top + 'key')
+    os.unlink(s.top + '/link')
+    s.refused(409, 'too_many', 'MOVE', '/files/linked', Destination=top + 'key')
+    assert os.listdir(d) == [] and s.ask('COPY', '/files/linked', Destination=top + 'key')[0] == 201
+    assert s.entries(top)['key']['lock']['mode'] == 'governance'
+
+
+@suite.case
 def restores_are_locked(s):
     d, top = s.bucket('restores', locked=True), '/files/s3/restores/'
     for name in 'snapshot', 'trash', 'over':
