@@ -74,18 +74,18 @@ SMALL_REMAINDERS = Allowance(
     what='Up to 64 KiB of a file may be in no stripe, and as much again for each file with which it shares blocks.',
     reason='So little new data stays replicated, because a stripe would cost more than it saves (PROTOCOL 23.7).')
 
-NO_HISTORY_ON_MOUNTS = Allowance(
-    what='If a key held, or had just lost, a file that never became a version, a restore to that time may yield another of its contents.',
-    reason='A mount creates no history of its own (PROTOCOL 20.4), so only the trash and snapshots know about such a file, and the '
-           'restore takes the nearest state that they have.')
+ONLY_THE_CTIME = Allowance(
+    what='A restore to a time may fail if the key then had a file from a mount, whose attributes changed before it became a version.',
+    reason='Only the ctime proves since when such a file has had its content, because any writer can set the mtime (PROTOCOL 20.6).')
 
 CLOCK_ESTIMATES = Allowance(
     what='The times to which the test restores a bucket are at least 60 ms after one change, and 100 ms before the next.',
     reason='A version is dated by the client\'s estimate of the cluster time, which it learns from keepalives (PROTOCOL 9.1).')
 
 WITHHELD_FROM_GRANTS = Allowance(
-    what='After a restore, a bucket\'s ACL and policy may leave out any object that is not a new upload, until they are put again.',
-    reason='A grant does not cover an object that was absent when it was put, because the restore would then publish it '
+    what='A grant may leave out restored content if that or its directory had been away before the grant was put, if it is in a snapshot '
+         'that is older than the grant or of a public-read bucket, or if it has replaced such content. Putting the grant again ends that.',
+    reason='The content may have been private, so the restore would publish it. An inode records all its absences as one interval '
            '(docs/internals/DISK_FORMAT.md, "Restoring S3 objects").')
 
 SHORT_LIVED = Allowance(

@@ -57,7 +57,8 @@ class Version:
     kept: bool | None = True    # False for a file without a row, which a mount changes without history; None if it may be either
     uploaded: bool = False      # through S3, so its ETag is its MD5
     adopted: bool = False       # the current step has given it its row
-    fresh: bool = False         # It was uploaded, and has not been away since
+    withheld: set = dataclasses.field(default_factory=set)      # the names of those Grants that need not cover it
+    touched: float = 0          # when its attributes were last changed while it had no row
     uncovered: bool = False     # a newer version or marker has been deleted
 
     def locked(self, bypass=False):
@@ -86,6 +87,7 @@ class Change:
     access: bool = False        # attributes or settings may change, and so may the readers
     restores: bool = False      # content returns, and has to be as private as it was
     replaces: bool = False      # it also has to be no more public than what the key held last
+    inherits: bool = False      # it is a copy, which stays withheld from the same grants as the file that it replaces
     symptom: str = 'a step changed a key that it did not name'
 
 
@@ -102,7 +104,8 @@ class Bucket:
         self.unrecorded = set()     # keys whose last file had no row when it left
         self.thinned = set()        # keys of which a version or marker has been deleted
         self.grants, self.object_acls = Grants(False, None), False
-        self.restored_since = set()     # the names of those Grants that have not been put since the last restore
+        self.away = set()           # the contents that have ever been noncurrent, and the paths of directories that were deleted
+        self.absent = {name: set() for name in Grants._fields}      # the same, and the contents of snapshots, when each grant was put
         self.locking, self.default = False, None
         self.changed_at = 0
 
@@ -139,7 +142,32 @@ class Bucket:
 
     def grant(self, name, value):
         self.grants = self.grants._replace(**{name: value})
-        self.restored_since.discard(name)
+        self.absent[name] = self.away | self.in_snapshots()
+        for version in {*self.sightings, *(one for history in self.histories.values() for one in history)}:
+            version.withheld.discard(name)
+
+    def note_withheld(self, change, key, sighting, last):
+        """The current version of @key has just got that name. @last is the Sighting of the file that it has replaced, or None."""
+        version = self.current(key)
+        inodes = {sighting.file.inode, *([last.file.inode] if last and (change.restores or change.inherits) else [])}
+        version.withheld.update(*(other.withheld for other, seen in self.sightings.items()
+                                  if seen.file.inode in inodes or (change.restores and other.data == version.data)))
+        if change.restores:
+            version.withheld.update(name for name, contents in self.absent.items() if version.data in contents)
+            if version.data in self.in_snapshots() and (self.grants.acl or version.withheld):
+                version.withheld.update(Grants._fields)
+
+    def note_directories(self, change, directories):
+        """An object shares the absence of a directory that returns after it was created."""
+        self.away |= {path for path, one in self.directories.items() if path not in directories or directories[path].inode != one.inode}
+        for path in directories if change.restores else ():
+            if path not in self.directories or self.directories[path].inode != directories[path].inode:
+                for version in (one for key, history in self.histories.items() if is_below(key, path) for one in history):
+                    version.withheld.update(name for name, absent in self.absent.items() if path in absent)
+        self.directories = directories
+
+    def in_snapshots(self):
+        return {content for _, files in self.snapshots for content, _ in files.values()}
 
     def audience(self, data):
         """Everybody who could read @data when it was last in place, or has been let into its directories since."""
@@ -158,6 +186,10 @@ class Bucket:
     def keep(self, key):
         if (version := self.current(key)) and not version.kept:
             version.kept = version.adopted = True
+
+    def touch(self, key, time):
+        if (version := self.current(key)) and not version.kept:
+            version.touched = time
 
     def note_deletion(self, key):
         old = self.current(key)
@@ -190,13 +222,12 @@ class Bucket:
         """Whether the history still says beyond doubt what @key held at @moment."""
         version = moment.newest.get(key)
         intact = version in self.histories[key] and not version.uncovered if version else key not in self.thinned
-        return bool(intact and self.has_record(key, moment))
+        must = bool(intact and self.has_record(key, moment))
+        return must and not allowances.ONLY_THE_CTIME.covers(bool(version) and version.touched > moment.time)
 
     def check_restored(self, key, moment):
         got, wanted = self.content(key), self.held(key, moment)
-        if got != wanted and not allowances.NO_HISTORY_ON_MOUNTS.covers(not self.has_record(key, moment)
-                                                                        and got in [None, *self.ever_held(key)]):
-            expect(False, 'a restore did not yield what the key held then', '%s has %s instead of %s' % (key, shown(got), shown(wanted)))
+        expect(got == wanted, 'a restore did not yield what the key held then', '%s has %s instead of %s' % (key, shown(got), shown(wanted)))
 
     # The comparison after each step
 
@@ -205,9 +236,11 @@ class Bucket:
         before = {key: self.current(key) for key in {*self.histories, *listed}}
         for key in sorted(before):
             self.update_history(change, key, listed.get(key, []), now)
-        was, self.directories = self.present, directories
-        self.restored_since.update(Grants._fields if change.restores else ())
+        was = self.present
+        self.note_directories(change, directories)
         for key, sighting in present.items():
+            if key not in was or was[key].file.inode != sighting.file.inode or self.current(key) is not before[key]:
+                self.note_withheld(change, key, sighting, was.get(key))
             self.check_readers(change, key, sighting, before[key], was.get(key))
         self.present = present
         for key, old in before.items():
@@ -218,6 +251,7 @@ class Bucket:
                 self.unrecorded.discard(key)
             elif old and not (old.kept and old in self.histories[key]):
                 self.unrecorded.add(key)
+        self.away |= {version.data for version, sighting in self.sightings.items() if version is not self.current(sighting.key)}
 
     def update_history(self, change, key, listed, now):
         old = self.histories[key]
@@ -243,7 +277,7 @@ class Bucket:
             expect(not version.uploaded or seen.etag == hashlib.md5(version.data).hexdigest(), 'lost ETag', '%s %s' % (key, version.id))
             version.adopted = False
         for version in new[1:]:
-            version.kept, version.fresh = True, False
+            version.kept = True
         self.histories[key] = new
 
     def is_default(self, lock, change, now):
@@ -266,7 +300,6 @@ class Bucket:
             expect(not lock or (is_default and kept is None), 'wrong lock', detail)
         expect(version.hold == change.hold, 'wrong lock', detail)
         version.kept, version.uploaded = True if lock else kept, change.uploaded and is_newest
-        version.fresh = version.uploaded
 
     def check_readers(self, change, key, sighting, old, was):
         version, permitted = self.current(key), self.readers(sighting, self.grants)
@@ -277,7 +310,7 @@ class Bucket:
         last = self.sightings.get(old or self.deleted.get(key))
         if change.replaces and last and ANONYMOUS in sighting.readers - last.readers:
             expect(ANONYMOUS in self.readers(last, self.grants), 'a restore undid a revocation', detail)
-        certain = self.readers(sighting, self.grants._replace(**dict.fromkeys(() if version.fresh else self.restored_since)))
+        certain = self.readers(sighting, self.grants._replace(**dict.fromkeys(version.withheld)))
         withheld = allowances.WITHHELD_FROM_GRANTS.covers(sighting.readers == certain != permitted)
         expect(sighting.readers == permitted or withheld, 'wrong readers', '%s instead of %s' % (detail, sorted(permitted)))
         if version is old and not (change.access or change.restores):

@@ -158,13 +158,14 @@ class Shelf:
             present[key] = Sighting(key, above, read_access(self.at('B', key)), bucket.grants,
                                     readers[0] | ({ANONYMOUS} if self.is_public(client, key) else set()))
         bucket.update(change, listed, directories, present, time.time())
-        for key, history in listed.items():
+        for key in listed:
             expect(key in current or not self.is_public(client, key), 'a deleted object is public', key)
-            for version in [one for one in history[1:] if one.data is not None][:None if thorough else 1]:
+            for version in [one for one in bucket.histories[key][1:] if one.data is not None][:None if thorough else 1]:
                 policy = bucket.grants.policy
                 granted, public = bool(policy and policy.versions and key.startswith(policy.prefix)), self.is_public(client, key, version)
-                withheld = allowances.WITHHELD_FROM_GRANTS.covers(granted > public and 'policy' in bucket.restored_since)
-                expect(public == granted or withheld, 'wrong readers of a noncurrent version', (key, policy))
+                withheld = allowances.WITHHELD_FROM_GRANTS.covers(granted > public and 'policy' in version.withheld)
+                expect(public == granted or withheld, 'wrong readers of a noncurrent version',
+                       (key, version.id, shown(version.data), policy))
 
     # Changing
 

@@ -42,6 +42,7 @@ def set_object_acl(run, key, acl, who):
     with shelf.changing(access=True):
         shelf.request(who, 'PUT', key, permitted=who in WRITERS, query={'acl': ''}, x_amz_acl=acl)
         bucket.object_acls |= acl == PUBLIC
+        bucket.touch(key, time.time())
     expect(bucket.present[key].file.s3_acl == acl, 'an ACL was not set', key)
 
 
@@ -66,6 +67,8 @@ def set_permissions(run, mount, entry, how, whom):
             os.setxattr(path, POSIX_ACL, posix_acl(mode, user, 5 & bits if how == 'allow' else 0))
         else:
             os.chmod(path, mode)
+        if entry in KEYS:
+            bucket.touch(entry, time.time())
     got = bucket.directories.get(entry) or bucket.present[entry].file
     done = {'chown': (got.uid, got.gid) == user, 'allow': (user.uid, 5 & bits) in got.users, 'deny': (user.uid, 0) in got.users}
     expect(done.get(how, got.mode == mode), 'permissions were not set', (entry, got))

@@ -128,7 +128,7 @@ def copy_into_bucket(run, source, key, who):
             http(run, 'COPY', run.url(source), Destination=shelf.url(key))
         else:
             shelf.request(who, 'PUT', key, x_amz_copy_source=key_of(run, source))
-    add_version(run, who, key, node.data, False, send, renamed=who == HTTP)
+    add_version(run, who, key, node.data, False, send, renamed=who == HTTP, inherits=who == HTTP)
 
 
 @step('versions', 0.7, key=KEYS, path='target')
