@@ -64,6 +64,7 @@ cli_sources = files(
   'files/cmd_trash.c',
   'files/cmd_usage.c',
   'files/cmd_versions.c',
+  'files/dir_access.c',
   'files/mount_history.c',
   'files/protection.c',
   'files/restore_limits.c',

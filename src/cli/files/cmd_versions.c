@@ -323,6 +323,7 @@ static int restore(struct mount_history *v, const char *path, bool json)
     int r = choose(v, path, &chosen);
     bool there = v->history.list[0].at == VERSION_NOW;
     const char *journal, *saved;
+    bool was_hidden;
     char at[32];
 
     if (r)
@@ -355,12 +356,17 @@ static int restore(struct mount_history *v, const char *path, bool json)
         r = restore_limits_withhold(&v->limits, v->fd, saved, one->at);
     if (r < 0)
         return cli_fail_on(cli, path, -r);
+    was_hidden = mount_history_was_hidden(v, one->it);
+    if (was_hidden)
+        v->limits.object.withheld |= S_IRWXG | S_IRWXO;
     if (!there || !restore_limits_allow_in_place(&v->limits, v->fd, saved) || !replace_in_place(v, path, one->it, &r))
         r = bring_back(v, path, one);
     if (r == 0) {
         keep_in_bucket(v, path);
         note_withheld(v, path);
     }
+    if (r == 0 && was_hidden)
+        cli_note(cli, "only the owner of %s may access it, because it was in a more private directory", cli_quote(path));
     saved = mount_history_path(v, one->it);
     journal = r == 0 && saved ? active_journal(AT_FDCWD, saved) : NULL;
     if (journal)

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/files/dir_access.h"
 #include "cli/files/trash.h"
 #include "cli/files/version_copy.h"
 
@@ -91,6 +92,22 @@ const char *mount_history_path(struct mount_history *m, const struct version_pla
     return keep(m, tc_asprintf("%s/%s/%s/%s", m->dirs[place->dir], m->snapdir, place->snapshot, m->paths[place->dir]));
 }
 
+bool mount_history_was_hidden(struct mount_history *m, const struct version_place *place)
+{
+    const char *top = m->dirs[place->dir], *path = m->paths[place->dir];
+    bool hidden = false;
+
+    for (const char *slash = strchr(path, '/'); place->snapshot && slash && !hidden; slash = strchr(slash + 1, '/')) {
+        char *saved = tc_asprintf("%s/%s/%s/%.*s", top, m->snapdir, place->snapshot, (int)(slash - path), path);
+        char *live = tc_asprintf("%s/%.*s", top, (int)(slash - path), path);
+
+        hidden = dir_replaces_more_private(saved, live);
+        free(saved);
+        free(live);
+    }
+    return hidden;
+}
+
 /* Ancestors that the user cannot read are skipped. */
 static int ask(void *arg, unsigned dir, uint16_t type, void *req, void *res)
 {
@@ -107,11 +124,6 @@ static int ask(void *arg, unsigned dir, uint16_t type, void *req, void *res)
         return -TC_E_NODATA;
     }
     return r == -TC_E_PERM || (dir && (r == -TC_E_ACCES || r == -TC_E_NOENT)) ? -TC_E_NODATA : r;
-}
-
-static uint64_t ns_of(struct timespec t)
-{
-    return (uint64_t)t.tv_sec * NS_PER_S + (uint64_t)t.tv_nsec;
 }
 
 static int examine(void *arg, unsigned dir, const char *snapshot, struct file_version *ret)

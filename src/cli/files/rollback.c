@@ -11,6 +11,7 @@
  * Some work has to wait for later parts of the same pass: a directory cannot be deleted while it contains something that will be moved
  * back, and a file may fit the quota only after others are gone. Another pass follows in that case. Only the last one's problems count.
  */
+#include "cli/files/dir_access.h"
 #include "cli/files/rollback_int.h"
 
 #include <errno.h>
@@ -297,6 +298,14 @@ static bool dir_move_back(struct run *x, struct place *p, const char *name)
     return true;
 }
 
+/* Whether the directory @live has replaced the more private @saved, and the caller cannot make it as private. */
+static bool stays_more_open(int saved, const struct stat *was, int live, const struct stat *is)
+{
+    char a[FD_PATH_MAX], b[FD_PATH_MAX];
+
+    return attributes_refusal(was, is, -1) < 0 && dir_replaces_more_private(fd_path(saved, a), fd_path(live, b));
+}
+
 /* @exists: the live directory has a subdirectory @name, which is to be used. */
 static void dir_restore(struct run *x, const char *name, struct place *original, bool exists)
 {
@@ -326,6 +335,12 @@ static void dir_restore(struct run *x, const char *name, struct place *original,
         run_problem(x, name, "cannot create the directory", r);
     if (r < 0 || (live < 0 && (exists || is_real(x)))) {
         (void)close(saved);
+        return;
+    }
+    if (exists && stays_more_open(saved, &was, live, &is)) {
+        run_problem(x, name, "is more open than the directory in the snapshot, and only root can change that; rename it", 0);
+        (void)close(saved);
+        (void)close(live);
         return;
     }
     if (is_new) {

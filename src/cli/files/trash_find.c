@@ -9,13 +9,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/xattr.h>
 #include <unistd.h>
-#include <xxhash.h>
 
+#include "cli/files/dir_access.h"
 #include "cli/files/trash.h"
+#include "cli/files/version_copy.h"
 #include "cli/user_name.h"
-#include "namespace/acl.h"
 
 #define PAGE 96u /* entries that are asked for at once; fewer if their names are long */
 #define NOT_OPENED 2 /* beside the results of mount_request(): the directory cannot be opened, or is not on a Tercet mount */
@@ -116,17 +115,10 @@ uint64_t trash_last_superseded(const struct trash_entry *entries, size_t n)
 
 bool trash_would_expose(const struct trash_entry *dir, int fd)
 {
-    static char acl[XATTR_SIZE_MAX];
-    const uint32_t all = S_IXGRP | S_IXOTH;
-    struct stat st;
-    ssize_t n;
+    const struct dir_access was = {.mode = dir->mode, .uid = dir->owner, .gid = dir->group, .acl_hash = dir->acl_hash};
+    char path[FD_PATH_MAX];
 
-    if (dir->was_hidden || fd < 0 || ((dir->mode & all) == all && !dir->acl_hash))
-        return dir->was_hidden;
-    if (fstat(fd, &st) < 0 || (st.st_mode & ~dir->mode & all) || (st.st_uid != dir->owner && st.st_uid != 0 && st.st_uid != geteuid()))
-        return true;
-    n = fgetxattr(fd, ACL_ACCESS, acl, sizeof acl);
-    return (st.st_mode & all) && (st.st_gid != dir->group || (n > 0 ? XXH3_64bits(acl, (size_t)n) : 0) != dir->acl_hash);
+    return dir->was_hidden || (fd >= 0 && dir_admits_more(&was, fd_path(fd, path)));
 }
 
 int trash_read(int fd, struct trash_list_req req, struct trash_entries *ret)

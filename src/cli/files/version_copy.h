@@ -41,3 +41,8 @@ static inline bool same_time(const struct timespec *a, const struct timespec *b)
 {
     return a->tv_sec == b->tv_sec && a->tv_nsec == b->tv_nsec;
 }
+
+static inline uint64_t ns_of(struct timespec t)
+{
+    return ((uint64_t)t.tv_sec * NS_PER_S) + (uint64_t)t.tv_nsec;
+}

@@ -9,12 +9,12 @@
 #include "meta/versions/version_rows.h"
 
 #define BARRIER_NONE 1 /* 0 means that the version lost its name below LEVEL_POSIX. */
-#define SEARCHABLE ((uint32_t)(S_IXGRP | S_IXOTH))
+#define ADMITS ((uint32_t)(S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH))
 
 static uint64_t barrier_add(struct fsm *f, uint64_t barrier, const struct inode *root, const struct inode *dir)
 {
-    const uint32_t words[] = {htole32(dir->mode & SEARCHABLE), htole32(dir->uid), htole32(dir->gid)};
-    const bool is_as_open = (dir->mode & SEARCHABLE) == SEARCHABLE || (!(root->mode & ~dir->mode & SEARCHABLE) && dir->gid == root->gid);
+    const uint32_t words[] = {htole32(dir->mode & ADMITS), htole32(dir->uid), htole32(dir->gid)};
+    const bool is_as_open = (dir->mode & ADMITS) == ADMITS || (!(root->mode & ~dir->mode & ADMITS) && dir->gid == root->gid);
     struct kv_value acl = {0};
 
     if (dir->xattrs)

@@ -5,10 +5,11 @@ import json
 import os
 import shutil
 import stat
+import subprocess
 import time
 
 import suite
-from callers import tercet
+from callers import tercet, tercet_as
 from cluster import Cluster, need_fuse, need_root, read, wait_until, write
 from gateway import Gateway
 from s3 import Client, S3Gateway, make_key
@@ -222,6 +223,42 @@ def private_directories(s):
 
 
 @suite.case
+def replaced_directories(s):
+    """Somebody has created a more open directory in the place of a private one."""
+    os.chmod(s.c.dir, 0o755)
+    d = s.root + '/team'
+    for name, bits in ('', 0o777), ('/home', 0o700), ('/unlisted', 0o711), ('/opened', 0o700):
+        os.mkdir(d + name)
+        os.chmod(d + name, bits)
+        write(d + name + '/file', 'secret')
+    subprocess.run(['chown', '-R', '1000:1000', d], check=True)
+    os.mkdir(d + '/.snapshots/saved')
+    for name in '/home', '/unlisted':
+        shutil.rmtree(d + name)
+        os.mkdir(d + name)
+        os.chmod(d + name, 0o777)
+    os.unlink(d + '/opened/file')
+    os.chmod(d + '/opened', 0o755)
+
+    assert 'more private' not in tercet('versions', d + '/opened/file', '--restore=saved') and mode(d + '/opened/file') == 0o644
+    os.chown(d + '/unlisted', 1000, 1000)
+    refused('more private', 'trash', 'restore', d + '/unlisted')
+    for options in ['--dry-run'], []:
+        result = tercet_as(1000, 'snapshot', 'restore', d, 'saved', *options, capture_output=True)
+        assert result.returncode == 1 and 'home: is more open' in result.stderr and not os.listdir(d + '/home'), result
+    assert (mode(d + '/unlisted'), tree(d + '/unlisted')) == (0o711, {'file': 'secret'})
+    assert 'more private' in tercet('versions', d + '/home/file', '--restore=saved') and mode(d + '/home/file') == 0o600
+
+    d = s.bucket('unlisted')
+    version = upload(s.s3, '/unlisted/sub/file', b'secret')
+    os.chmod(d + '/sub', 0o711)
+    shutil.rmtree(d + '/sub')
+    os.mkdir(d + '/sub', 0o755)
+    assert 'stricter mode' in tercet('versions', d + '/sub/file', '--restore=' + version)
+    print('ok: no restore puts a private file into a more open directory')
+
+
+@suite.case
 def whole_tree(s):
     d = s.bucket('vault', locked=True)
     refused('versioning was enabled only', 'versions', d, '--restore=2001-01-01')
@@ -364,8 +401,8 @@ def main():
     with Cluster(1, 3, cluster_conf='pg_count=16') as c:
         c.start()
         site = Site(c)
-        for step in suite.chosen(deleted_versions, every_way_in, refused_deletions, private_directories, whole_tree, doubtful_history,
-                                 settings_return):
+        for step in suite.chosen(deleted_versions, every_way_in, refused_deletions, private_directories, replaced_directories, whole_tree,
+                                 doubtful_history, settings_return):
             step(site)
 
 

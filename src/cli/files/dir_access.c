@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements dir_access.h. The permission to list counts as well, because a name that nobody can guess protects a file. */
+#include "cli/files/dir_access.h"
+
+#include <errno.h>
+#include <linux/limits.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include "common/wire/schema.h"
+#include "namespace/acl.h"
+
+#define ADMITS ((uint32_t)(S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH))
+
+static bool access_read(const char *path, struct dir_access *out, uint64_t *out_ino)
+{
+    static char acl[XATTR_SIZE_MAX];
+    const ssize_t n = getxattr(path, ACL_ACCESS, acl, sizeof acl);
+    struct stat st;
+
+    if ((n < 0 && errno != ENODATA && errno != EOPNOTSUPP) || stat(path, &st) < 0)
+        return false;
+    *out = (struct dir_access){.mode = st.st_mode, .uid = st.st_uid, .gid = st.st_gid, .acl_hash = n > 0 ? XXH3_64bits(acl, (size_t)n) : 0};
+    *out_ino = ino_count(st.st_ino);
+    return true;
+}
+
+static bool admits_more(const struct dir_access *was, const struct dir_access *is)
+{
+    if ((was->mode & ADMITS) == ADMITS && !was->acl_hash)
+        return false;
+    if ((is->mode & ~was->mode & ADMITS) || (is->uid != was->uid && is->uid != 0 && is->uid != geteuid()))
+        return true;
+    return (is->mode & ADMITS) && (is->gid != was->gid || is->acl_hash != was->acl_hash);
+}
+
+bool dir_admits_more(const struct dir_access *was, const char *live)
+{
+    struct dir_access is;
+
+    return !access_read(live, &is, &(uint64_t){0}) || admits_more(was, &is);
+}
+
+bool dir_replaces_more_private(const char *saved, const char *live)
+{
+    struct dir_access was, is;
+    uint64_t old, ino;
+
+    return !access_read(saved, &was, &old) || !access_read(live, &is, &ino) || (old != ino && admits_more(&was, &is));
+}

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides whether a restore would put files into a directory that admits more users than their own did. */
+#pragma once
+
+#include "common/base/base.h"
+
+struct dir_access {
+    uint32_t mode, uid, gid;
+    uint64_t acl_hash; /* XXH3 of the access ACL, or 0 if there is none */
+};
+
+/* Returns whether the directory @live may admit a user whom @was did not. It does so too if @live cannot be examined. */
+bool dir_admits_more(const struct dir_access *was, const char *live);
+/* The same for the directory @saved in a snapshot. If @live is that very directory, its owner has opened it, and the result is false. */
+bool dir_replaces_more_private(const char *saved, const char *live);
