@@ -10,6 +10,7 @@
  */
 #include "meta/class/class.h"
 #include "meta/clone/clone_int.h"
+#include "meta/fsm/standing.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -50,12 +51,21 @@ static struct inode *version_dir(struct fsm *f, const struct inode *in)
     return dir && in->listed && trash_has_retentions(f) && fsm_level(f) >= LEVEL_RETENTION ? longest_retention(f, in, dir) : dir;
 }
 
+/* No snapshot contains the new inode, and no directory vouches for its absence. */
+static struct inode *inode_like(struct fsm *f, const struct inode *in)
+{
+    struct inode *like = inode_new_like(f, in, in->ino);
+
+    like->btime = f->now;
+    inode_inherit_absence(f, like, in, in->nlink && in->home ? fsm_inode_get(f, in->home) : NULL);
+    return like;
+}
+
 /* The file as it is, without a name. It takes over the blocks that are counted for @in. */
 static struct inode *version_new(struct fsm *f, const struct inode *in, struct inode *state)
 {
-    struct inode *old = inode_new_like(f, in, in->ino);
+    struct inode *old = inode_like(f, in);
 
-    old->btime = f->now;
     old->named = fsm_level(f) >= LEVEL_POSIX ? in->named : 0;
     old->epoch++;
     base_set(f, old, state, in->size);
@@ -72,10 +82,9 @@ int version_clone_check(struct fsm *f, const struct inode *in)
 struct inode *version_clone(struct fsm *f, const struct inode *in)
 {
     struct inode *state = in->size ? state_keep(f, in->ino, in, STATE_VERSION, NULL, NULL) : NULL;
-    struct inode *clone = inode_new_like(f, in, in->ino);
+    struct inode *clone = inode_like(f, in);
 
     ASSERT(!in->has_lease && (state || !in->size || f->io_error));
-    clone->btime = f->now; /* No snapshot contains it. */
     if (state) {
         clone->epoch++;
         base_set(f, clone, state, in->size);

@@ -43,6 +43,8 @@ void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const 
         revoked_note_name(f, from->dir, from->name, in);
         (void)version_detach(f, in, from);
         preimage_before_move(f, in);
+        if (from->dir != to->dir)
+            inode_inherit_absence(f, in, in, from->dir);
     }
     if (in->btime != f->now && fsm_level(f) >= LEVEL_BOUNDED)
         in->named = f->now;
@@ -84,6 +86,7 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
     owner_name_deleted(f, in, e->dir);
     class_name_deleted(f, in, e->dir);
     preimage_before_move(f, in);
+    inode_inherit_absence(f, in, in, e->dir);
     if (!e->reused && !how->purge)
         dslot_del(f, e->dir->ino, e->cookie, 0);
     parent_update(f, in, e->dir, NULL);

@@ -4,8 +4,9 @@
  * applies to a directory, or whether it is in the trash, and most of its ancestors have nothing to contribute to the answer.
  *
  * A directory is *plain* if it has a name in its parent, is counted there (PROTOCOL 15.1), has no quota, retention, storage class or
- * snapshots of its own, is not the top of a protected tree, has never had an owner, and has never moved while a snapshot saw it. dir_skip()
- * passes over a run of plain directories, and leaves a shortcut to the end of the run in each of their cached inodes.
+ * snapshots of its own, is not the top of a protected tree, has never had an owner or an absence (14.4), and has never moved while a
+ * snapshot saw it. dir_skip() passes over a run of plain directories, and leaves a shortcut to the end of the run in each of their cached
+ * inodes.
  *
  * Shortcuts are not replicated and never change a result. One becomes wrong only if a directory that it passes over stops being plain,
  * which includes every move, and dir_skips_end() must be called then. If the directory at its end becomes plain, the walk just continues.
@@ -18,7 +19,7 @@ bool dir_is_plain(struct fsm *f, const struct inode *dir)
 {
     return inode_is(dir, STANDING_LINKED) && S_ISDIR(dir->mode) && dir->home && dir->home == dir->parent && !dir->moved &&
            !ino_is_view(dir->ino) && !quota_limits_of(f, dir->ino) && !trash_own_retention(f, dir->ino, &(uint64_t){0}) &&
-           !fsm_has_snapshots(f, dir->ino) && !dir->versioning && !dir->lock && !dir->owner_serial && !dir->class_id;
+           !fsm_has_snapshots(f, dir->ino) && !dir->versioning && !dir->lock && !dir->owner_serial && !dir->class_id && !dir->absent_to;
 }
 
 static struct inode *next_above(struct fsm *f, const struct inode *dir, uint64_t stop)

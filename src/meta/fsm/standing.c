@@ -25,13 +25,28 @@ void inode_release(struct fsm *f, struct inode *in)
     }
 }
 
+static void absence_add(struct fsm *f, struct inode *in, uint64_t from, uint64_t to)
+{
+    if (S_ISDIR(in->mode) && !in->absent_to)
+        dir_skips_end(f, in);
+    in->absent_from = in->absent_from ? MIN(in->absent_from, from) : from;
+    in->absent_to = to;
+    inode_touch(f, in);
+}
+
 void inode_returns(struct fsm *f, struct inode *in, uint64_t since)
 {
-    if (fsm_level(f) < LEVEL_POSIX)
-        return;
-    in->absent_from = in->absent_from ? MIN(in->absent_from, since) : since;
-    in->absent_to = f->now;
-    inode_touch(f, in);
+    if (fsm_level(f) >= LEVEL_POSIX)
+        absence_add(f, in, since, f->now);
+}
+
+/* A directory that was created later can still have been given files that had returned, but those have inherited it themselves. */
+void inode_inherit_absence(struct fsm *f, struct inode *to, const struct inode *in, const struct inode *dir)
+{
+    FOR_EACH_ANCESTOR(at, f, fsm_level(f) >= LEVEL_POSIX ? dir : NULL, ANCESTRY_LINKED, 0) {
+        if (at->absent_to && in->btime <= at->absent_to)
+            absence_add(f, to, at->absent_from, MAX(to->absent_to, at->absent_to));
+    }
 }
 
 /* The `parent` of a file is the sum of the directories of its names (PROTOCOL 11.7), which may be the number of any inode. */

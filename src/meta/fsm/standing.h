@@ -62,6 +62,8 @@ static inline uint64_t trash_blocks(const struct inode *in)
 void inode_release(struct fsm *f, struct inode *in);
 /* Call this when a restore gives @in a name again. It has been deleted, or noncurrent, since @since (PROTOCOL 14.4). */
 void inode_returns(struct fsm *f, struct inode *in, uint64_t since);
+/* Adds to the absence of @to those of the directories, from @dir upwards, with which @in has returned. @dir may be NULL. */
+void inode_inherit_absence(struct fsm *f, struct inode *to, const struct inode *in, const struct inode *dir);
 
 /* ---- ancestors ---- */
 

@@ -453,6 +453,26 @@ def withheld_again(r: Rig) -> None:
 
 
 @suite.case
+def withheld_without_its_directory(r: Rig) -> None:
+    """A tree that was deleted whole has its absence only in its top directory, but its files keep that when they leave or are cloned."""
+    top, keys = r.bucket('inherited'), ['t/d/' + name for name in ('deleted', 'truncated', 'replaced', 'moved', 'sub/f')]
+    for key in keys:
+        r.a.put('/inherited/' + key, b'secret')
+    assert r.gateways[0].request('DELETE', '/files/s3/inherited/t?recursive')[0] == 204
+    grant(r, 'inherited', 'policy')
+    assert withholds(r, 'trash', 'restore', top + '/t')
+    shell(top + '/t/d', 'rm deleted; sleep 2.1; echo harmless >truncated; mv moved sub ../..')
+    r.cluster.tercet('trash', 'restore', top + '/t/d/deleted', '--to=' + top)
+    r.cluster.tercet('trash', 'restore', top + '/t/d/truncated', '--to=' + top)
+    set_versioning(r.a, 'inherited').expect()
+    r.a.put('/inherited/t/d/replaced', b'harmless')
+    assert withholds(r, 'versions', top + '/t/d/replaced', '--restore=null')
+    r.a.put('/inherited/t/d/new')
+    shell(top, 'mv t/d/new .')
+    assert len(r.b.keys('inherited')) == 7 and public(r, 'inherited') == ['new']
+
+
+@suite.case
 def moved_directories(r: Rig) -> None:
     """A rollback of the directory above the bucket also finds what was moved out of it."""
     top, keys = r.bucket('parent'), ['open/a/d/f', 'open/a/f', 'open/b/f']
@@ -603,6 +623,7 @@ CASES = [
     withheld_from_the_history,
     withheld_from_a_rewind,
     withheld_again,
+    withheld_without_its_directory,
     moved_directories,
     full_quota,
     temporary_names,
