@@ -106,6 +106,7 @@ meta_fsm_sources = files(
   'versions/fsm_version_copy.c',
   'versions/fsm_version_keep.c',
   'versions/fsm_version_list.c',
+  'versions/fsm_version_rowless.c',
   'versions/fsm_versioning.c',
   'versions/protected_restore.c',
   'versions/protected_tree.c',

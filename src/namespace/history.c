@@ -163,6 +163,7 @@ static int add_rows(struct history *h, unsigned dir, struct row_cursor *last)
             add_row(h, dir, &res.items.items[i], last);
         last->versioned_since = res.versioned_since;
         h->is_versioned = true;
+        h->versioned_since = res.versioned_since;
         req.from_seq = res.from_seq;
         h->truncated = !res.eof && h->max && h->n >= h->max;
         last->done = last->done || h->truncated;

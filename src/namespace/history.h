@@ -42,6 +42,7 @@ struct history {
     size_t n;
     bool truncated;
     bool is_versioned; /* The file is in a versioned bucket. */
+    uint64_t versioned_since;
     uint64_t trash_keep_s;
     bool knows_trash; /* false if the caller may not read the trash of the file's directory */
     struct wire_arena places;

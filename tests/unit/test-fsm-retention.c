@@ -380,6 +380,22 @@ START_TEST(a_bucket_locks_what_was_not_uploaded)
 }
 END_TEST
 
+START_TEST(a_bucket_locks_what_is_written_under_an_older_lease)
+{
+    uint64_t ino;
+
+    upgrade();
+    OK(KEY_OP(SET, .state = VERSIONING_ENABLED));
+    OK(w_make(&w, top, "open", S_IFREG | 0644, LEASE_X));
+    ino = w.entry.attr.ino;
+    OK(RETAIN(BUCKET, top, .mode = RETAIN_GOVERNANCE, .keep_s = KEEP_S));
+    pass(1);
+    OK(w_commit(&w, (struct commit_item){.ino = ino, .has_size = true, .size = 1, .mtime = w.now, .vseq = 1, .action = COMMIT_RELEASE}));
+    pass(2 * (uint64_t)WRITE_ONCE_IDLE_S);
+    ck_assert(locked(ino));
+}
+END_TEST
+
 /* Performs at most @steps of restoring the newest entry in the root's trash. Returns the number of lost protections. */
 static uint64_t restore_newest(uint64_t to, unsigned steps)
 {
@@ -438,7 +454,8 @@ int main(void)
     const TTest *const tests[] = {every_change_is_refused, only_the_acl_of_a_record_changes, modes_and_the_policy, what_cannot_be_locked,
                                   files_are_locked_when_idle, a_directory_stays_protected_while_it_has_locks, buckets,
                                   the_acl_of_a_record_stays_well_formed, a_new_default_locks_files_whose_retention_has_ended,
-                                  a_bucket_locks_what_was_not_uploaded, a_protection_returns_from_the_trash};
+                                  a_bucket_locks_what_was_not_uploaded, a_protection_returns_from_the_trash,
+                                  a_bucket_locks_what_is_written_under_an_older_lease};
     Suite *suite = suite_create("fsm-retention");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

@@ -211,8 +211,8 @@ static void file_delete(struct rewind *w, int dir, const char *name, const char 
 /* Was what has no row at its path with its present content? A file from before versioning gets a row before it changes. */
 static bool is_unchanged(const struct rewind *w, const struct stat *st, const struct absence *times)
 {
-    return ((uint64_t)st->st_ctim.tv_sec * NS_PER_S) + (uint64_t)st->st_ctim.tv_nsec <= w->when ||
-           (times->btime && st->st_nlink == 1 && MAX(times->btime, times->named) < w->tree->versioned_since);
+    return ns_of(st->st_ctim) <= w->when || (times->btime && st->st_nlink == 1 && ns_of(st->st_mtim) <= w->when &&
+                                             MAX(times->btime, times->named) < w->tree->versioned_since);
 }
 
 static void file_visit(struct rewind *w, int dir, const char *name, const char *key)
@@ -269,6 +269,8 @@ static void dir_leave(struct rewind *w)
     const bool goes = !w->dry_run && !is_needed(w, prefix) && MAX(times.btime, times.named) > w->when;
     const int r = walk_leave(&w->walk);
 
+    if (times.entered > w->when && times.btime <= w->when)
+        problem(w, FAIL_INCOMPLETE, prefix, "a file that was no version has since been moved out of it, and may have been there then");
     if (r < 0)
         problem(w, FAIL_AGAIN, prefix, "was moved during the restore; try again");
     else if (goes && w->walk.depth)

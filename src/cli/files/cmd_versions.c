@@ -149,7 +149,8 @@ static int choose(struct mount_history *v, const char *path, struct file_version
     if (versions_have_gap(v->history.list, v->history.n, one, when))
         return cli_fail(cli, FAIL_NOT_FOUND, "%s: the version or delete marker of %s has been deleted%s; choose another from the list",
                         cli_quote(path), format_time(when, at), geteuid() ? ", or you may not read it" : "");
-    if (v->history.is_versioned && version_place_of(one)->trash_id && !one->until && one->at < when)
+    /* Nothing says that a file without a row kept its content after it was last seen. */
+    if (v->history.is_versioned && !one->until && one->at < when && (version_place_of(one)->trash_id || when >= v->history.versioned_since))
         return cli_fail(cli, FAIL_NOT_FOUND, "%s: no version of that time is known; the last one before it is from %s", cli_quote(path),
                         format_time(one->at, at));
     *ret = *one;

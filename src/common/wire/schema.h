@@ -272,7 +272,7 @@ enum data_state { DATA_CLEAN = 0, DATA_SETTLED = 1, DATA_UNCLEAN = 2, DATA_UNSIZ
     F(u64, retain_until, 31, false)                                                            \
     F(u64, absent_from, 32, false) /* It was deleted or noncurrent between these two times, and then restored; LEVEL_POSIX */ \
     F(u64, absent_to, 33, false)                                                               \
-    F(u64, entered, 34, false)     /* when it was last moved into its versioned directory, or stopped being a version there */
+    F(u64, entered, 34, false)     /* when a file came into its bucket without a row, or such a file left a directory (20.6) */
 WIRE_DECLARE(attr, ATTR)
 
 /* Of a file, these describe its lock. Of a directory, the first two give the mode of its default retention (PROTOCOL 21). */

@@ -38,10 +38,12 @@ static void parent_update(const struct fsm *f, struct inode *in, const struct in
 
 void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const struct dentry *from)
 {
+    bool was_version = false;
+
     revoked_note_name(f, to->dir, to->name, in);
     if (from) {
         revoked_note_name(f, from->dir, from->name, in);
-        (void)version_detach(f, in, from);
+        was_version = version_detach(f, in, from);
         preimage_before_move(f, in);
         if (from->dir != to->dir)
             inode_inherit_absence(f, in, in, from->dir);
@@ -62,7 +64,7 @@ void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const 
     } else {
         usage_name_put(f, to->dir, to->cookie, in);
     }
-    versions_note_name(f, in, from ? from->dir : NULL, to->dir);
+    versions_note_name(f, in, from ? from->dir : NULL, to->dir, was_version);
     if (S_ISDIR(in->mode))
         trash_dir_named(f, in);
     write_once_note(f, in);
@@ -83,6 +85,7 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
     if (!in->version)
         lock_forget(f, in);
     protected_tree_deleted(f, in);
+    versions_note_rmdir(f, in, e->dir);
     owner_name_deleted(f, in, e->dir);
     class_name_deleted(f, in, e->dir);
     preimage_before_move(f, in);
@@ -99,6 +102,8 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
         return;
     }
     inode_touch(f, in);
+    if (nlink == 2) /* While it had two names, it could be changed without becoming a version. */
+        versions_note_change(f, in, in->ctime);
     if (how->purge || in->version)
         f->trash_blocks += trash_blocks(in);
     else

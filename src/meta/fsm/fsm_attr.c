@@ -64,6 +64,7 @@ static void set_size(struct fsm *f, struct inode *in, const struct setattr_req *
     uint64_t blocks = (req->size + BLOCK_SIZE - 1) / BLOCK_SIZE;
     bool own = lease_own(f, in, session), kept = version_detach(f, in, NULL);
 
+    versions_note_change(f, in, f->now);
     lock_forget(f, in);
     epoch_lift(f, in);
     if (req->size == 0 && !kept)
@@ -159,6 +160,8 @@ int op_setattr(struct fsm *f, const struct setattr_req *req, const struct stream
     if (req->mask & (SET_MTIME | SET_MTIME_NOW)) {
         in->utimes_epoch = in->epoch;
         in->utimes_seq = req->vseq;
+        if (S_ISREG(in->mode) && in->has_lease) /* The new time can hide a write that has not been committed. */
+            protected_note_write(f, in, f->now);
     }
     if (ns_setattr_kills_priv(req) && !S_ISDIR(in->mode))
         kill_caps(f, in);

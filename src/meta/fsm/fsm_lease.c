@@ -365,6 +365,7 @@ static int commit_one(struct fsm *f, struct session *s, const struct commit_item
                       struct commit_result *res)
 {
     struct inode *in = fsm_inode_get(f, it->ino);
+    const uint64_t mtime = in ? in->mtime : 0;
     uint64_t reach;
 
     if (!in || !lease_own(f, in, s->id) ||
@@ -384,6 +385,8 @@ static int commit_one(struct fsm *f, struct session *s, const struct commit_item
         commit_cut(f, in, it);
     space_committed(f, in, it);
     commit_values(f, in, it);
+    if (in->mtime != mtime)
+        protected_note_write(f, in, in->mtime);
     if (it->want && fsm_level(f) >= LEVEL_QUOTA) {
         res->full = !quota_want(f, in, it->want);
         res->reach = in->lease.reach;
@@ -474,12 +477,14 @@ int op_size_recovered(struct fsm *f, const struct cmd_size_recovered *cmd)
         revoked_note_inode(f, in, ended.session);
     lease_end(f, in);
     if (cmd->found) {
-        uint64_t mtime = mtime_of(f, in, cmd->mtime);
+        uint64_t mtime = mtime_of(f, in, cmd->mtime), old_mtime = in->mtime;
 
         in->size = MAX(TC_RULE(RECOVER_MAX) ? in->size : 0, MIN(cmd->size, ended.reach));
         if (mtime && version_above(cmd->epoch, cmd->vseq, in))
             in->mtime = in->utimes_epoch == cmd->epoch || time_is_void(f, in->mtime) ? mtime : MAX(in->mtime, mtime);
         in->ctime = MAX(in->ctime, MIN(mtime, f->now));
+        if (in->mtime != old_mtime)
+            protected_note_write(f, in, in->mtime);
     }
     epoch_advance(f, in);
     mark_unclean(f, in, ended.epoch);

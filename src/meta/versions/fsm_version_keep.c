@@ -143,20 +143,6 @@ void version_unlinked(struct fsm *f, struct inode *in, const struct dentry *at, 
     version_row_append(f, &k, NULL, 0, f->now);
 }
 
-void versions_note_name(struct fsm *f, struct inode *in, const struct inode *from, const struct inode *dir)
-{
-    const bool may_enter = from && from != dir && S_ISREG(in->mode) && fsm_level(f) >= LEVEL_POSIX;
-    const bool has_links = S_ISDIR(in->mode) ? in->size > 0 : in->nlink > 1;
-    struct inode *root = may_enter || has_links ? protected_root(f, dir) : NULL;
-
-    if (root && root->versioning && may_enter && protected_root(f, from) != root)
-        in->entered = f->now;
-    if (root && root->versioning && has_links) {
-        root->may_have_links = true;
-        inode_dirty(f, root);
-    }
-}
-
 bool fsm_would_be_version(struct fsm *f, uint64_t ino, const struct deleter *by)
 {
     const struct inode *in = fsm_inode_get(f, ino);

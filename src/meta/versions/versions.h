@@ -28,8 +28,14 @@ bool version_adopt_file(struct fsm *f, struct inode *root, struct inode *in);
 int versions_upload_check(struct fsm *f, const struct inode *in, const struct inode *dir, struct wire_str name);
 /* Returns MLINK or BUSY if the file @in cannot get a row itself. */
 int version_admit(const struct inode *in);
-/* Call this after @in has got a name in @dir, by a move from the directory @from unless that is NULL. */
-void versions_note_name(struct fsm *f, struct inode *in, const struct inode *from, const struct inode *dir);
+/* Call this after @in has got a name in @dir, by a move from the directory @from unless that is NULL. Its row stays if it @was_version. */
+void versions_note_name(struct fsm *f, struct inode *in, struct inode *from, const struct inode *dir, bool was_version);
+/* Call this when @in, which may be of any type, is deleted from @parent. */
+void versions_note_rmdir(struct fsm *f, const struct inode *in, struct inode *parent);
+/* The content of @in may have changed at @time without getting a row. It then no longer counts as a file from before versioning. */
+void versions_note_change(struct fsm *f, struct inode *in, uint64_t time);
+/* The holder of a write lease, which can be older than the directory's versioning or default retention, has written @in at @time. */
+void protected_note_write(struct fsm *f, struct inode *in, uint64_t time);
 /* Would @ino be a version, or become one when @by deletes it, if it had no write lease? @by may be NULL. */
 bool fsm_would_be_version(struct fsm *f, uint64_t ino, const struct deleter *by);
 

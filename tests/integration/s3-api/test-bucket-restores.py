@@ -367,6 +367,58 @@ def doubtful_history(s):
     print('ok: a restore to a time claims only what the history proves')
 
 
+def overwrite_unnoticed(file):
+    before = os.fstat(file.fileno())
+    os.pwrite(file.fileno(), b'new', 0)
+    os.utime(file.fileno(), ns=(before.st_atime_ns, before.st_mtime_ns))
+    os.fsync(file.fileno())
+
+
+@suite.case
+def files_without_rows(s):
+    """Files from before versioning can change, and any file from a mount can be moved away, without leaving a version."""
+    d = s.top + '/rowless'
+    s.s3.request('PUT', '/rowless').expect()
+    for name in 'opened', 'linked', 'truncated', 'intact':
+        write(f'{d}/{name}', 'old')
+    for name in 'linked', 'truncated', 'intact':
+        os.link(f'{d}/{name}', f'{s.root}/link-{name}')
+    other = s.bucket('snapshotted')
+    write(other + '/file', 'old')
+    os.mkdir(other + '/.snapshots/early')
+    write(other + '/file', 'lost')
+    moment()
+    with open(d + '/opened', 'r+') as opened:
+        os.pwrite(opened.fileno(), b'old', 0)
+        os.fsync(opened.fileno())
+        set_versioning(s.s3, 'rowless').expect()
+        for name in 'out', 'back', 'gone/below':
+            os.makedirs(f'{d}/{name}')
+            write(f'{d}/{name}/file', 'old')
+        when = moment()
+        overwrite_unnoticed(opened)
+    with open(d + '/linked', 'r+') as linked:
+        overwrite_unnoticed(linked)
+    os.truncate(d + '/truncated', 1)
+    os.utime(d + '/truncated', (1, 1))
+    for name in 'linked', 'truncated', 'intact':
+        os.unlink(f'{s.root}/link-{name}')
+    for name in 'out', 'back', 'gone/below':
+        os.rename(f'{d}/{name}/file', f'{s.root}/moved-{name[:3]}')
+    os.rename(s.root + '/moved-bac', d + '/back/file')
+    os.rmdir(d + '/gone/below')
+    with open(other + '/file', 'r+') as f:
+        f.write('last')
+
+    result = json.loads(tercet('versions', d, '--json', '--restore=' + when, status=1).splitlines()[-1])
+    reported = {os.path.relpath(p['path'], d) for p in result['problems']}
+    assert ('opened' in reported) == (read(d + '/opened') == 'new'), result     # If its write lease had ended, it has become a version.
+    assert reported - {'opened'} == {'linked', 'truncated', 'out', 'back', 'back/file', 'gone'}, result
+    assert (result['unchanged'], result['deleted']) == (1, 0), result
+    refused('no version of that time', 'versions', other + '/file', '--restore=' + when)
+    print('ok: a restore to a time reports what has changed without a version')
+
+
 @suite.case
 def settings_return(s):
     def setting(path):
@@ -402,7 +454,7 @@ def main():
         c.start()
         site = Site(c)
         for step in suite.chosen(deleted_versions, every_way_in, refused_deletions, private_directories, replaced_directories, whole_tree,
-                                 doubtful_history, settings_return):
+                                 doubtful_history, files_without_rows, settings_return):
             step(site)
 
 
