@@ -113,7 +113,7 @@ int transfer_respond(const struct transfer *t, int status)
                               "the file has its new name, but it is not a version yet and has no retention: %s", tc_strerror(status));
     else if (status == -TC_E_MLINK && S_ISREG(t->source.mode))
         return exchange_error(x, 409, "too_many", "copy the file instead",
-                              "the file has other hard links, perhaps in the trash, and the destination's versioning or quota forbids that");
+                              "the file has other hard links, perhaps in the trash, so a bucket or a quota refuses it");
     else if (status == -TC_E_INVAL)
         return exchange_error(x, 403, "inside", "choose another destination", "a directory cannot be moved into itself");
     return status;
