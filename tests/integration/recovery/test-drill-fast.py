@@ -91,8 +91,8 @@ def guide(d):
     d.wait_healthy('m1')
     m2.mount_disk()
     wait_until('the old half is reported', lambda: 'tercet clean node 2' in m1.attempt('tercet clean')[1], 120)
-    d.wait_healthy('m1')
     assert journals(m2) == ['ssd'] * 3
+    d.wait_healthy('m1')    # It may already run the command that status suggests.
     d.guide(PAGE, FAILURE, blocks=[1])
     assert journals(m2) == ['ssd'] * 2
     m1.end()
