@@ -319,7 +319,8 @@ def races(g):
     got = at_once([move(e['href'], '/files/r/one', Overwrite='T') for e in g.json('/files/r/')['entries'] if e['name'] != 'one'])
     assert got == (n - 1) * [204], got
     assert [e['name'] for e in g.json('/files/r/')['entries']] == ['one']
-    assert at_once(6 * [lambda: g.ask('COPY', '/files/r/one', Destination='/files/r/copy', Overwrite='T')]) == [201] + 5 * [204]
+    got = at_once(6 * [lambda: g.ask('COPY', '/files/r/one', Destination='/files/r/copy', Overwrite='T')])
+    assert 201 in got and set(got) <= {201, 204}, got     # The name is free again between one copy's deletion and its rename.
     assert [e['name'] for e in g.json('/files/r/copy/')['entries']] == ['f']
     got = at_once(4 * [lambda: g.ask('DELETE', '/files/r/copy?recursive')] + 4 * [lambda: g.ask('MKCOL', '/files/r/d')])
     assert got == [201, 204] + 3 * [404] + 3 * [405], got
