@@ -163,7 +163,8 @@ static void trash_search(struct rewind *w, const char *dir, const struct trash_e
             trash_search(w, key, &inside);
             trash_entries_free(&inside);
         } else if (!S_ISDIR(e->mode) && existed && starts_with(key, w->tree->prefix)) {
-            char *reason = tc_asprintf("its content of that time is only in the trash; see tercet trash restore --id=%" PRIu64, e->id);
+            char *reason = tc_asprintf("its content of %s is only in the trash; see tercet trash restore --id=%" PRIu64,
+                                       e->version_time <= w->when ? "that time" : "then or later", e->id);
 
             problem(w, FAIL_INCOMPLETE, key, reason);
             w->in_trash = array_grow(w->in_trash, w->n_in_trash, sizeof(*w->in_trash));
@@ -260,6 +261,28 @@ static char *key_here(const struct rewind *w, const char *name)
     return key;
 }
 
+static void departures_check(struct rewind *w, const char *prefix, const struct absence *times)
+{
+    if (times->entered > w->when && times->btime <= w->when)
+        problem(w, FAIL_INCOMPLETE, prefix, "a file that was no version has since left it or its trash, and may have been there then");
+}
+
+/* If the top of the tree has been deleted since, its record has passed to the nearest directory that has not. */
+static void ancestors_check(struct rewind *w)
+{
+    char *prefix = tc_strdup(w->tree->prefix);
+    struct absence times = times_of(w->tree->top, *prefix ? prefix : ".");
+
+    while (*prefix && (!times.btime || times.btime > w->when)) {
+        char *slash = memrchr(prefix, '/', strlen(prefix) - 1);
+
+        *(slash ? slash + 1 : prefix) = '\0';
+        times = times_of(w->tree->top, *prefix ? prefix : ".");
+        departures_check(w, prefix, &times);
+    }
+    free(prefix);
+}
+
 /* A directory that was created or restored later goes if it is empty by now, because it may have the name of a key. */
 static void dir_leave(struct rewind *w)
 {
@@ -269,8 +292,7 @@ static void dir_leave(struct rewind *w)
     const bool goes = !w->dry_run && !is_needed(w, prefix) && MAX(times.btime, times.named) > w->when;
     const int r = walk_leave(&w->walk);
 
-    if (times.entered > w->when && times.btime <= w->when)
-        problem(w, FAIL_INCOMPLETE, prefix, "a file that was no version has since been moved out of it, and may have been there then");
+    departures_check(w, prefix, &times);
     if (r < 0)
         problem(w, FAIL_AGAIN, prefix, "was moved during the restore; try again");
     else if (goes && w->walk.depth)
@@ -397,6 +419,7 @@ static int rewind_run(struct rewind *w, const char *path)
         return cli_fail(w->cli, FAIL_NOT_FOUND, "%s: no such directory, and the bucket has no versions below it", cli_quote(path));
     if (w->n_in_trash)
         qsort(w->in_trash, w->n_in_trash, sizeof(*w->in_trash), by_text);
+    ancestors_check(w);
     tree_visit(w);
     keys_restore(w);
     outcome_print(w, path);

@@ -119,6 +119,21 @@ static const struct file_version *find_by_name(const struct mount_history *v)
     return NULL;
 }
 
+/*
+ * Whether the file was as in @one at @when, in a versioned bucket. Without a row, nothing says that it kept its content after it was last
+ * seen, and only the ctime says since when it had it. The trash has allowed for that already (PROTOCOL 20.6).
+ */
+static bool is_proven(const struct history *h, const struct file_version *one, uint64_t when)
+{
+    const struct version_place *it = version_place_of(one);
+
+    if (one->until || one->at == when)
+        return true;
+    if (it->trash_id)
+        return one->at > when;
+    return when < h->versioned_since || (one->at > when && (one->ctime <= when || it->version_id == VERSION_NULL));
+}
+
 /* Sorts the list, and finds the version that --restore names. The name of a snapshot is never taken for an ID or a time. */
 static int choose(struct mount_history *v, const char *path, struct file_version *ret)
 {
@@ -149,10 +164,9 @@ static int choose(struct mount_history *v, const char *path, struct file_version
     if (versions_have_gap(v->history.list, v->history.n, one, when))
         return cli_fail(cli, FAIL_NOT_FOUND, "%s: the version or delete marker of %s has been deleted%s; choose another from the list",
                         cli_quote(path), format_time(when, at), geteuid() ? ", or you may not read it" : "");
-    /* Nothing says that a file without a row kept its content after it was last seen. */
-    if (v->history.is_versioned && !one->until && one->at < when && (version_place_of(one)->trash_id || when >= v->history.versioned_since))
-        return cli_fail(cli, FAIL_NOT_FOUND, "%s: no version of that time is known; the last one before it is from %s", cli_quote(path),
-                        format_time(one->at, at));
+    if (v->history.is_versioned && !is_proven(&v->history, one, when))
+        return cli_fail(cli, FAIL_NOT_FOUND, "%s: no version of that time is known; the nearest one is from %s", cli_quote(path),
+                        one->at == VERSION_NOW ? "now" : format_time(one->at, at));
     *ret = *one;
     return 0;
 }

@@ -10,13 +10,13 @@
  */
 #include "meta/class/class.h"
 #include "meta/clone/clone_int.h"
-#include "meta/fsm/standing.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "meta/events/early_expiry.h"
 #include "meta/fsm/standing.h"
+#include "meta/versions/versions.h"
 
 #define LINK_DIRS_MAX 64u /* directories of a hard-linked file whose retention is compared */
 
@@ -67,6 +67,7 @@ static struct inode *version_new(struct fsm *f, const struct inode *in, struct i
     struct inode *old = inode_like(f, in);
 
     old->named = fsm_level(f) >= LEVEL_POSIX ? in->named : 0;
+    versions_note_truncation(f, old, in);
     old->epoch++;
     base_set(f, old, state, in->size);
     old->base.blocks = in->base.blocks;

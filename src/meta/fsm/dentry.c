@@ -85,11 +85,11 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
     if (!in->version)
         lock_forget(f, in);
     protected_tree_deleted(f, in);
-    versions_note_rmdir(f, in, e->dir);
     owner_name_deleted(f, in, e->dir);
     class_name_deleted(f, in, e->dir);
     preimage_before_move(f, in);
     inode_inherit_absence(f, in, in, e->dir);
+    versions_note_deletion(f, in, e->dir);
     if (!e->reused && !how->purge)
         dslot_del(f, e->dir->ino, e->cookie, 0);
     parent_update(f, in, e->dir, NULL);

@@ -20,6 +20,7 @@
 #include "meta/events/early_expiry.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/protected_tree.h"
+#include "meta/versions/versions.h"
 #include "namespace/trash_rule.h"
 
 #define LINKS_SCANNED_MAX 4096u /* rows of hard links that one entry examines */
@@ -203,6 +204,7 @@ static void forget(struct fsm *f, struct inode *dir, const struct fsm_trash *t)
         io_fail(f, -TC_E_DAMAGED);
         return;
     }
+    versions_note_untrashed(f, dir, t, in);
     trash_name_ends(f, in);
     if (is_tree) { /* Its entries are deleted when it is reaped. */
         in->nlink = 0;

@@ -68,6 +68,7 @@ static struct inode *dir_again(struct fsm *f, const struct inode *old, uint64_t 
     struct quota_req quota;
 
     in->parent = parent;
+    in->entered = old->entered;
     if (old->trash.first)
         in->mtime = old->trash.mtime;
     if (keep)
@@ -509,6 +510,8 @@ static int restore_step(struct fsm *f, struct restore *r)
     if (S_ISDIR(r->in->mode))
         trash_mark_drop(f, r->in->ino);
     trash_unlist(f, r->from, &r->t);
+    if (r->from != r->to)
+        versions_note_untrashed(f, r->from, &r->t, r->in);
     name_put(f, r->to, r->slot.cookie, r->req->name, r->in);
     quota_restored(f, r->in, r->to, r->to);
     trash_name_ends(f, r->in);

@@ -15,15 +15,21 @@ static struct inode *versioned_root(struct fsm *f, const struct inode *dir)
     return root && root->versioning ? root : NULL;
 }
 
-/* A file without a row leaves nothing at its old key, so its directory records the time. */
+/* A file without a row leaves nothing at its old key, so its directory records until when it has had one that is now untraceable. */
+static void note_departure(struct fsm *f, struct inode *dir, uint64_t time)
+{
+    if (time <= dir->entered)
+        return;
+    dir->entered = time;
+    inode_touch(f, dir);
+}
+
 static void note_move(struct fsm *f, struct inode *in, struct inode *from, const struct inode *dir, bool was_version)
 {
     const struct inode *left = versioned_root(f, from), *root = versioned_root(f, dir);
 
-    if (left && !was_version) {
-        from->entered = f->now;
-        inode_touch(f, from);
-    }
+    if (left && !was_version)
+        note_departure(f, from, f->now);
     if (left && left != root && !was_version)
         in->entered = ENTERED_BEFORE;
     else if (root && left != root && in->entered != ENTERED_BEFORE)
@@ -34,7 +40,7 @@ void versions_note_name(struct fsm *f, struct inode *in, struct inode *from, con
 {
     struct inode *root = (S_ISDIR(in->mode) ? in->size > 0 : in->nlink > 1) ? versioned_root(f, dir) : NULL;
 
-    if (from && from != dir && S_ISREG(in->mode) && fsm_level(f) >= LEVEL_POSIX)
+    if (from && from != dir && !S_ISDIR(in->mode) && fsm_level(f) >= LEVEL_POSIX)
         note_move(f, in, from, dir, was_version);
     if (root) {
         root->may_have_links = true;
@@ -42,12 +48,32 @@ void versions_note_name(struct fsm *f, struct inode *in, struct inode *from, con
     }
 }
 
-void versions_note_rmdir(struct fsm *f, const struct inode *in, struct inode *parent)
+/* The deletion is about to change the ctime, which alone proves since when the file has had its content. */
+void versions_note_deletion(struct fsm *f, struct inode *in, struct inode *dir)
 {
-    if (!S_ISDIR(in->mode) || in->entered <= parent->entered)
+    if (S_ISDIR(in->mode))
+        note_departure(f, dir, in->entered);
+    else if (in->nlink == 1 && !in->version && fsm_level(f) >= LEVEL_POSIX && versioned_root(f, dir))
+        in->named = MAX(in->named, in->ctime);
+}
+
+void versions_note_truncation(struct fsm *f, struct inode *old, const struct inode *in)
+{
+    if (in->home && fsm_level(f) >= LEVEL_POSIX && versioned_root(f, fsm_inode_get(f, in->home)))
+        old->named = MAX(old->named, in->ctime);
+}
+
+/* Nothing says whether a deleted directory was in a bucket, so each one collects the times until its own entry leaves the trash. */
+void versions_note_untrashed(struct fsm *f, struct inode *dir, const struct fsm_trash *t, const struct inode *in)
+{
+    const bool held_files = !S_ISDIR(in->mode) ? !t->superseded : in->size || in->trash.held;
+    const uint64_t time = held_files ? t->removed : S_ISDIR(in->mode) ? in->entered : 0;
+
+    if (fsm_level(f) < LEVEL_POSIX || time <= dir->entered || (dir->nlink && !versioned_root(f, dir)))
         return;
-    parent->entered = in->entered;
-    inode_touch(f, parent);
+    note_departure(f, dir, time);
+    if (dir->nlink)
+        effect_add(f, FSM_LINKS_CHANGED, dir->ino, 0);
 }
 
 void versions_note_change(struct fsm *f, struct inode *in, uint64_t time)

@@ -30,8 +30,12 @@ int versions_upload_check(struct fsm *f, const struct inode *in, const struct in
 int version_admit(const struct inode *in);
 /* Call this after @in has got a name in @dir, by a move from the directory @from unless that is NULL. Its row stays if it @was_version. */
 void versions_note_name(struct fsm *f, struct inode *in, struct inode *from, const struct inode *dir, bool was_version);
-/* Call this when @in, which may be of any type, is deleted from @parent. */
-void versions_note_rmdir(struct fsm *f, const struct inode *in, struct inode *parent);
+/* Call this before @in, which may be of any type, loses a name in @dir. */
+void versions_note_deletion(struct fsm *f, struct inode *in, struct inode *dir);
+/* @old is the previous version that a truncation of @in leaves in the trash. */
+void versions_note_truncation(struct fsm *f, struct inode *old, const struct inode *in);
+/* The entry @t, whose inode is @in, leaves the trash of @dir without returning there. */
+void versions_note_untrashed(struct fsm *f, struct inode *dir, const struct fsm_trash *t, const struct inode *in);
 /* The content of @in may have changed at @time without getting a row. It then no longer counts as a file from before versioning. */
 void versions_note_change(struct fsm *f, struct inode *in, uint64_t time);
 /* The holder of a write lease, which can be older than the directory's versioning or default retention, has written @in at @time. */

@@ -348,7 +348,7 @@ def doubtful_history(s):
     mark_deleted(s.s3, '/doubt/backdated')
     result = json.loads(tercet('versions', d, '--json', '--restore=' + when, status=1).splitlines()[-1])
     left = {'undeleted': 'old', 'renamed.locked': 'old', 'saved': 'new', 'above-marker': 'new', 'null': 'new'}
-    assert {os.path.basename(p['path']) for p in result['problems']} == {*left, 'backdated'}, result
+    assert {os.path.basename(p['path']) for p in result['problems']} == {*left, 'backdated', ''}, result      # The last is for the trash.
     assert tree(d) == {**left, 'object': 'old'}
     refused('no such directory', 'versions', d + '/typo/', '--restore=' + when)
 
@@ -386,15 +386,18 @@ def files_without_rows(s):
     other = s.bucket('snapshotted')
     write(other + '/file', 'old')
     os.mkdir(other + '/.snapshots/early')
-    write(other + '/file', 'lost')
+    for name in 'file', 'current', 'deleted', 'truncated', 'saved':
+        write(f'{other}/{name}', 'lost')
     moment()
     with open(d + '/opened', 'r+') as opened:
         os.pwrite(opened.fileno(), b'old', 0)
         os.fsync(opened.fileno())
         set_versioning(s.s3, 'rowless').expect()
-        for name in 'out', 'back', 'gone/below':
+        for name in 'out', 'back', 'gone/below', 'taken', 'emptied', 'purged/below':
             os.makedirs(f'{d}/{name}')
             write(f'{d}/{name}/file', 'old')
+        os.mkdir(d + '/symlink')
+        os.symlink('target', d + '/symlink/link')
         when = moment()
         overwrite_unnoticed(opened)
     with open(d + '/linked', 'r+') as linked:
@@ -407,15 +410,32 @@ def files_without_rows(s):
         os.rename(f'{d}/{name}/file', f'{s.root}/moved-{name[:3]}')
     os.rename(s.root + '/moved-bac', d + '/back/file')
     os.rmdir(d + '/gone/below')
-    with open(other + '/file', 'r+') as f:
-        f.write('last')
+    os.rename(d + '/symlink/link', s.root + '/moved-link')
+    for name in 'taken', 'emptied':
+        os.unlink(f'{d}/{name}/file')
+    shutil.rmtree(d + '/purged/below')
+    tercet('trash', 'restore', d + '/taken/file', '--to=' + s.root + '/taken')
+    for name in 'emptied', 'purged':
+        tercet('trash', 'empty', f'{d}/{name}')
 
     result = json.loads(tercet('versions', d, '--json', '--restore=' + when, status=1).splitlines()[-1])
     reported = {os.path.relpath(p['path'], d) for p in result['problems']}
     assert ('opened' in reported) == (read(d + '/opened') == 'new'), result     # If its write lease had ended, it has become a version.
-    assert reported - {'opened'} == {'linked', 'truncated', 'out', 'back', 'back/file', 'gone'}, result
+    assert reported - {'opened'} == {'linked', 'truncated', 'out', 'back', 'back/file', 'gone', 'symlink', 'taken', 'emptied',
+                                     'purged'}, result
     assert (result['unchanged'], result['deleted']) == (1, 0), result
-    refused('no version of that time', 'versions', other + '/file', '--restore=' + when)
+    os.mkdir(d + '/gone/below')
+    refused('has since left it', 'versions', d + '/gone/below/', '--restore=' + when)
+
+    for name in 'file', 'current', 'deleted', 'truncated', 'saved':
+        with open(f'{other}/{name}', 'r+') as f:
+            overwrite_unnoticed(f)
+    os.mkdir(other + '/.snapshots/late')
+    os.unlink(other + '/deleted')
+    os.truncate(other + '/truncated', 0)
+    write(other + '/saved', 'last')
+    for name in 'file', 'current', 'deleted', 'truncated', 'saved':
+        refused('no version', 'versions', f'{other}/{name}', '--restore=' + when)
     print('ok: a restore to a time reports what has changed without a version')
 
 
