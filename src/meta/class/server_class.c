@@ -175,7 +175,8 @@ static int command_start(struct meta_server *s, const struct request *q, bool ne
     uint32_t n;
     int r;
 
-    if (stores_unheard(s) || s->lead->pg_update.in_flight || s->lead->plan_job || (req->accepts && !layouts_surveyed(s)))
+    if (stores_unheard(s) || (new_layout && stores_arriving(s)) || s->lead->pg_update.in_flight || s->lead->plan_job ||
+        (req->accepts && !layouts_surveyed(s)))
         return -TC_E_AGAIN;
     nodes = candidates(s, req->shape.disks, &n);
     r = nodes_refusal(s, req, new_layout, nodes, n);
@@ -261,7 +262,7 @@ void class_preview_request(struct meta_server *s, const struct request *q)
     struct placement_store *nodes;
     int r = fsm_class_check(s->fsm, req);
 
-    if (!valid || r == -TC_E_AGAIN || stores_unheard(s)) {
+    if (!valid || r == -TC_E_AGAIN || stores_unheard(s) || stores_arriving(s)) {
         server_reply(s, q->peer, q->id, q->type, valid ? -TC_E_AGAIN : -TC_E_INVAL, NULL, NULL);
         return;
     }

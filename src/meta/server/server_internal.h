@@ -773,6 +773,7 @@ void connect_back_end(struct meta_server *s); /* of all */
 void placement_tick(struct meta_server *s);
 void placement_soon(struct meta_server *s);  /* something changed: the planner runs with the next tick */
 void placement_ready(struct meta_server *s); /* newcomers reported */
+bool stores_arriving(struct meta_server *s); /* Some storage node has just started, and is about to become eligible for groups. */
 struct placement_store;
 void placement_describe(struct meta_server *s, const struct fsm_store *st, struct placement_store *ret);
 void placement_end(struct lead *l);

@@ -294,6 +294,15 @@ static bool arrives(struct meta_server *s, const struct meta_store *h)
            (h->heard_at < h->came_at || !store_reached(h));
 }
 
+bool stores_arriving(struct meta_server *s)
+{
+    const struct meta_store *h = s->stores;
+
+    while (h && !arrives(s, h))
+        h = h->hh.next;
+    return h;
+}
+
 /* Also records the share of each node. Returns false if some node is only just arriving. */
 static bool plan_is_final(struct meta_server *s, const struct plan_job *job)
 {
