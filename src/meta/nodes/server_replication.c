@@ -53,7 +53,7 @@ static struct survey survey_take(struct meta_server *s)
 {
     uint32_t n;
     const struct fsm_store *st = fsm_stores(s->fsm, &n);
-    struct survey v = {.nodes = capacity_stores(s, &n)};
+    struct survey v = {.nodes = capacity_stores_now(s, &n)}; /* The planner's weights lag behind a disk that has been freed. */
     const struct map_pg *pg;
 
     for (uint32_t i = 0; i < n; i++) {
