@@ -59,6 +59,10 @@ SIZE_AFTER_FAILED_FSYNC = Allowance(
     what='A file whose fsync has failed may count against a quota with the size that the failed write would have given it.',
     reason='The write was acknowledged, and any of its blocks may have been stored, so the file may have that size (PROTOCOL 3.6).')
 
+FAILED_WRITE_REPLACES_NOTHING = Allowance(
+    what='Renaming a file whose write has failed on a full disk may fail with ENOSPC.',
+    reason='It could replace an intact file by one that has lost data (PROTOCOL 5.5).')
+
 RESTORE_ACROSS_QUOTAS = Allowance(
     what='Restoring a hard link may fail with EXDEV if the file has a live name below a quota that is not above the restored name, and '
          'the restored name is below a quota that is not above the live one.',
@@ -74,6 +78,10 @@ SMALL_REMAINDERS = Allowance(
     what='Up to 64 KiB of a file may be in no stripe, and as much again for each file with which it shares blocks.',
     reason='So little new data stays replicated, because a stripe would cost more than it saves (PROTOCOL 23.7).')
 
+NO_HISTORY_ON_MOUNTS = Allowance(
+    what='A restore of a tree that reports failure may delete a later file from a key that then had a file without a version.',
+    reason='A mount creates no history of its own, so a file that is moved away leaves a trace only in its directory (PROTOCOL 20.6).')
+
 ONLY_THE_CTIME = Allowance(
     what='A restore to a time may fail if the key then had a file from a mount, whose attributes changed before it became a version.',
     reason='Only the ctime proves since when such a file has had its content, because any writer can set the mtime (PROTOCOL 20.6).')
@@ -84,7 +92,8 @@ CLOCK_ESTIMATES = Allowance(
 
 WITHHELD_FROM_GRANTS = Allowance(
     what='A grant may leave out restored content if that or its directory had been away before the grant was put, if it is in a snapshot '
-         'that is older than the grant or of a public-read bucket, or if it has replaced such content. Putting the grant again ends that.',
+         'that is older than the grant or of a public-read bucket, or if it has replaced such content. So it may an older file that is '
+         'moved into such a directory. Putting the grant again ends that.',
     reason='The content may have been private, so the restore would publish it. An inode records all its absences as one interval '
            '(docs/internals/DISK_FORMAT.md, "Restoring S3 objects").')
 

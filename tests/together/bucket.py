@@ -104,8 +104,10 @@ class Bucket:
         self.unrecorded = set()     # keys whose last file had no row when it left
         self.thinned = set()        # keys of which a version or marker has been deleted
         self.grants, self.object_acls = Grants(False, None), False
+        self.restored = set()       # the inodes of the files that have ever returned; whatever they hold later shares that absence
         self.away = set()           # the contents that have ever been noncurrent, and the paths of directories that were deleted
         self.absent = {name: set() for name in Grants._fields}      # the same, and the contents of snapshots, when each grant was put
+        self.returned = {name: set() for name in Grants._fields}    # the inodes of the directories that were absent then, and are back
         self.locking, self.default = False, None
         self.changed_at = 0
 
@@ -142,7 +144,7 @@ class Bucket:
 
     def grant(self, name, value):
         self.grants = self.grants._replace(**{name: value})
-        self.absent[name] = self.away | self.in_snapshots()
+        self.absent[name], self.returned[name] = self.away | self.in_snapshots(), set()
         for version in {*self.sightings, *(one for history in self.histories.values() for one in history)}:
             version.withheld.discard(name)
 
@@ -152,7 +154,11 @@ class Bucket:
         inodes = {sighting.file.inode, *([last.file.inode] if last and (change.restores or change.inherits) else [])}
         version.withheld.update(*(other.withheld for other, seen in self.sightings.items()
                                   if seen.file.inode in inodes or (change.restores and other.data == version.data)))
+        if any(seen.file.inode == sighting.file.inode for seen in self.sightings.values()):
+            above = {one.inode for one in sighting.directories}
+            version.withheld.update(name for name, returned in self.returned.items() if returned & above)
         if change.restores:
+            self.restored.add(sighting.file.inode)
             version.withheld.update(name for name, contents in self.absent.items() if version.data in contents)
             if version.data in self.in_snapshots() and (self.grants.acl or version.withheld):
                 version.withheld.update(Grants._fields)
@@ -162,8 +168,10 @@ class Bucket:
         self.away |= {path for path, one in self.directories.items() if path not in directories or directories[path].inode != one.inode}
         for path in directories if change.restores else ():
             if path not in self.directories or self.directories[path].inode != directories[path].inode:
-                for version in (one for key, history in self.histories.items() if is_below(key, path) for one in history):
-                    version.withheld.update(name for name, absent in self.absent.items() if path in absent)
+                for name in (name for name, absent in self.absent.items() if path in absent):
+                    self.returned[name].add(directories[path].inode)
+                    for version in (one for key, history in self.histories.items() if is_below(key, path) for one in history):
+                        version.withheld.add(name)
         self.directories = directories
 
     def in_snapshots(self):
@@ -251,7 +259,8 @@ class Bucket:
                 self.unrecorded.discard(key)
             elif old and not (old.kept and old in self.histories[key]):
                 self.unrecorded.add(key)
-        self.away |= {version.data for version, sighting in self.sightings.items() if version is not self.current(sighting.key)}
+        self.away |= {version.data for version, sighting in self.sightings.items()
+                      if version is not self.current(sighting.key) or sighting.file.inode in self.restored}
 
     def update_history(self, change, key, listed, now):
         old = self.histories[key]

@@ -64,7 +64,8 @@ def rename(run, mount, user, source, path):
     node = run.existing(source)
     old = run.entry(path, *[DIRECTORY] if node.kind == DIRECTORY else [FILE, SYMLINK])
     require(unrelated(source, path) and old is not node and not (old and (old.children or old.snapshots or old.unsynced)))
-    with run.call(user, run.model.may_move(user, source, path), move_errors(run, source, path)):
+    no_space = [errno.ENOSPC] * allowances.FAILED_WRITE_REPLACES_NOTHING.covers(node.unsynced is not None)
+    with run.call(user, run.model.may_move(user, source, path), move_errors(run, source, path) + no_space):
         os.rename(run.at(mount, source), run.at(mount, path))
     if old:
         run.delete(path)

@@ -3,6 +3,7 @@
 import json
 import os
 
+import allowances
 from bucket import KEYS, is_below, shown
 from model import ROOT, SNAPSHOTS, join
 from run import step
@@ -73,7 +74,9 @@ def restore_tree_to_time(run, mount, directory, back, tight):
         failed = attempt(run, *args, must=must)
     for key in keys:
         expect(not old[key] or old[key] in bucket.histories[key], 'a version has disappeared', key)
-        if not failed or bucket.content(key) != before.get(key):
+        changed = bucket.content(key) != before.get(key)
+        lost = changed and not bucket.current(key) and bucket.held(key, moment) is not None and not bucket.has_record(key, moment)
+        if not failed or (changed and not allowances.NO_HISTORY_ON_MOUNTS.covers(lost)):
             bucket.check_restored(key, moment)
     run.counts['(tree restore %s)' % ('incomplete' if failed else 'complete')] += 1
 

@@ -61,7 +61,8 @@ def identify(path, candidates, siblings=()):
     versions = [pair for pair in candidates if pair[1].node.kind == FILE and pair[1].node.inode is None]
     if versions and stat.S_ISREG(status.st_mode):
         content = read_file(path)
-        for pair in [pair for pair in versions if pair[1].node.data == content] + [pair for pair in versions if pair[1].any_content]:
+        equal = sorted((pair for pair in versions if pair[1].node.data == content), key=lambda pair: not pair[1].required)
+        for pair in equal + [pair for pair in versions if pair[1].any_content]:
             return [(path, *pair)]
     return None
 
