@@ -235,7 +235,8 @@ class Bucket:
 
     def check_restored(self, key, moment):
         got, wanted = self.content(key), self.held(key, moment)
-        expect(got == wanted, 'a restore did not yield what the key held then', '%s has %s instead of %s' % (key, shown(got), shown(wanted)))
+        expect(got == wanted, 'a restore did not yield what the key held then',
+               '%s has %s instead of %s' % (key, shown(got), shown(wanted)))
 
     # The comparison after each step
 
