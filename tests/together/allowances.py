@@ -86,6 +86,14 @@ ONLY_THE_CTIME = Allowance(
     what='A restore to a time may fail if the key then had a file from a mount, whose attributes changed before it became a version.',
     reason='Only the ctime proves since when such a file has had its content, because any writer can set the mtime (PROTOCOL 20.6).')
 
+AGE_OF_A_FILE = Allowance(
+    what='A restore of a tree may report a key that has since been given an older file without a version, for example from the trash.',
+    reason='Nothing says which key that file had in the meantime (PROTOCOL 20.6).')
+
+OWNER_OF_A_VERSION = Allowance(
+    what='A version that loses the permissions of its group and of others may become readable by its owner, whom a directory had kept out.',
+    reason='The owner of a version may read and restore it from any directory of the bucket (PROTOCOL 20.6, 20.7).')
+
 CLOCK_ESTIMATES = Allowance(
     what='The times to which the test restores a bucket are at least 60 ms after one change, and 100 ms before the next.',
     reason='A version is dated by the client\'s estimate of the cluster time, which it learns from keepalives (PROTOCOL 9.1).')
@@ -93,7 +101,7 @@ CLOCK_ESTIMATES = Allowance(
 WITHHELD_FROM_GRANTS = Allowance(
     what='A grant may leave out restored content if that or its directory had been away before the grant was put, if it is in a snapshot '
          'that is older than the grant or of a public-read bucket, or if it has replaced such content. So it may an older file that is '
-         'moved into such a directory. Putting the grant again ends that.',
+         'moved into such a directory, and the HTTP API\'s copy of a restored file. Putting the grant again ends that.',
     reason='The content may have been private, so the restore would publish it. An inode records all its absences as one interval '
            '(docs/internals/DISK_FORMAT.md, "Restoring S3 objects").')
 

@@ -88,6 +88,7 @@ class Change:
     restores: bool = False      # content returns, and has to be as private as it was
     replaces: bool = False      # it also has to be no more public than what the key held last
     inherits: bool = False      # it is a copy, which stays withheld from the same grants as the file that it replaces
+    returned: bool = False      # its original, outside the bucket, has been in the trash
     symptom: str = 'a step changed a key that it did not name'
 
 
@@ -110,6 +111,7 @@ class Bucket:
         self.returned = {name: set() for name in Grants._fields}    # the inodes of the directories that were absent then, and are back
         self.locking, self.default = False, None
         self.changed_at = 0
+        self.renamed_at = 0         # when an existing file last got a key without getting a row
 
     def current(self, key):
         history = self.histories[key]
@@ -154,6 +156,7 @@ class Bucket:
         inodes = {sighting.file.inode, *([last.file.inode] if last and (change.restores or change.inherits) else [])}
         version.withheld.update(*(other.withheld for other, seen in self.sightings.items()
                                   if seen.file.inode in inodes or (change.restores and other.data == version.data)))
+        version.withheld.update(Grants._fields if change.returned else ())
         if any(seen.file.inode == sighting.file.inode for seen in self.sightings.values()):
             above = {one.inode for one in sighting.directories}
             version.withheld.update(name for name, returned in self.returned.items() if returned & above)
@@ -250,6 +253,8 @@ class Bucket:
         for key, sighting in present.items():
             if key not in was or was[key].file.inode != sighting.file.inode or self.current(key) is not before[key]:
                 self.note_withheld(change, key, sighting, was.get(key))
+                if not self.current(key).kept and any(seen.file.inode == sighting.file.inode for seen in self.sightings.values()):
+                    self.renamed_at = now
             self.check_readers(change, key, sighting, before[key], was.get(key))
         self.present = present
         for key, old in before.items():
@@ -316,6 +321,8 @@ class Bucket:
         detail = '%s can be read by %s; %s' % (key, sorted(sighting.readers), sighting)
         if change.restores:
             gained = sighting.readers - self.audience(version.data)
+            owners = {name for name in gained & {*READERS} if USERS[name].uid == sighting.file.uid and not sighting.file.mode & 0o077}
+            gained -= owners if allowances.OWNER_OF_A_VERSION.covers(owners) else set()
             expect(not gained, 'a restore made content readable by more people', '%s are new; %s' % (sorted(gained), detail))
         last = self.sightings.get(old or self.deleted.get(key))
         if change.replaces and last and ANONYMOUS in sighting.readers - last.readers:

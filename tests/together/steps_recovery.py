@@ -66,6 +66,7 @@ def restore_tree_to_time(run, mount, directory, back, tight):
     moment, before = moment_before(shelf, back), contents(bucket)
     keys = [key for key in bucket.histories if is_below(key, directory)]
     must = not tight and all(bucket.must_restore(key, moment) for key in keys) and all(version.kept for version in bucket.sightings)
+    must = must and not allowances.AGE_OF_A_FILE.covers(bucket.renamed_at > moment.time)
     args = 'versions', shelf.at(mount, directory), '--restore=' + timestamp(moment.time)
     with shelf.changing(symptom='a dry run has changed the bucket'):
         attempt(run, *args, '--dry-run', must=must)

@@ -116,6 +116,12 @@ def upload_otherwise(run, key, size, seed, who, tight):
     expect(bucket.present[key].file.s3_acl != PUBLIC, 'an upload has a wrong ACL', key)
 
 
+def has_returned(run, path):
+    """Whether @path, or a directory above it, has been restored from the trash."""
+    absent_until = os.getxattr(run.at('A', path), 'system.tercet.s3.absence').split()[1]
+    return absent_until != b'0' or ('/' in path and has_returned(run, os.path.dirname(path)))
+
+
 @step('other-routes', 1, source='file', key=KEYS, who=[ABOVE, HTTP])
 def copy_into_bucket(run, source, key, who):
     """The version shares the blocks of a file that other steps change."""
@@ -128,7 +134,8 @@ def copy_into_bucket(run, source, key, who):
             http(run, 'COPY', run.url(source), Destination=shelf.url(key))
         else:
             shelf.request(who, 'PUT', key, x_amz_copy_source=key_of(run, source))
-    add_version(run, who, key, node.data, False, send, renamed=who == HTTP, inherits=who == HTTP)
+    add_version(run, who, key, node.data, False, send, renamed=who == HTTP, inherits=who == HTTP,
+                returned=who == HTTP and has_returned(run, source))
 
 
 @step('versions', 0.7, key=KEYS, path='target')
