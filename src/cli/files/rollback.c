@@ -252,6 +252,7 @@ static void dir_restrict(struct run *x)
     if ((was.st_uid != is.st_uid || was.st_gid != is.st_gid || !same_acl(l->fd[SAVED], l->fd[LIVE])) &&
         attributes_refusal(&was, &is, -1) == 0 && restore_limits_find(l->fd[LIVE], "", was.st_mode, &limits) == 0 &&
         !version_attrs_equal(l->fd[SAVED], &was, l->fd[LIVE], &is, &limits)) {
+        limits.object.withheld |= ~is.st_mode & (S_IRWXG | S_IRWXO); /* Its present files are still in it. */
         (void)!version_attrs_copy(l->fd[SAVED], &was, l->fd[LIVE], &limits, step);
         if (fstat(l->fd[LIVE], &is) == 0)
             dir_unlock(x, l->fd[LIVE], &is);

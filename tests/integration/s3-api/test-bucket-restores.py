@@ -255,6 +255,17 @@ def replaced_directories(s):
     shutil.rmtree(d + '/sub')
     os.mkdir(d + '/sub', 0o755)
     assert 'stricter mode' in tercet('versions', d + '/sub/file', '--restore=' + version)
+
+    d = s.bucket('reopened')
+    upload(s.s3, '/reopened/sub/file', b'public')
+    os.mkdir(d + '/.snapshots/open')
+    os.chown(d + '/sub', 1000, 1000)
+    os.chmod(d + '/sub', 0o700)
+    version = upload(s.s3, '/reopened/sub/file', b'secret')
+    os.chmod(d + '/sub/file', 0o644)
+    before = mode(d + '/.snapshots/open/sub')
+    tercet('snapshot', 'restore', d, 'open')    # It opens the directory only after it has replaced the file.
+    assert mode(d + '/sub') == before and 'stricter mode' in tercet('versions', d + '/sub/file', '--restore=' + version)
     print('ok: no restore puts a private file into a more open directory')
 
 
