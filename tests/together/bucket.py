@@ -253,7 +253,8 @@ class Bucket:
         for key, sighting in present.items():
             if key not in was or was[key].file.inode != sighting.file.inode or self.current(key) is not before[key]:
                 self.note_withheld(change, key, sighting, was.get(key))
-                if not self.current(key).kept and any(seen.file.inode == sighting.file.inode for seen in self.sightings.values()):
+                rowless = not self.current(key).kept or (change.restores and self.current(key) not in self.sightings)
+                if rowless and any(seen.file.inode == sighting.file.inode for seen in self.sightings.values()):
                     self.renamed_at = now
             self.check_readers(change, key, sighting, before[key], was.get(key))
         self.present = present
