@@ -107,7 +107,7 @@ class Bucket:
         self.grants, self.object_acls = Grants(False, None), False
         self.restored = set()       # the inodes of the files that have ever returned; whatever they hold later shares that absence
         self.away = set()           # the contents that have ever been noncurrent, and the paths of directories that were deleted
-        self.absent = {name: set() for name in Grants._fields}      # the same, and the contents of snapshots, when each grant was put
+        self.absent = {name: set() for name in Grants._fields}      # both sets, and the contents of snapshots, when each grant was put
         self.returned = {name: set() for name in Grants._fields}    # the inodes of the directories that were absent then, and are back
         self.locking, self.default = False, None
         self.changed_at = 0
@@ -146,7 +146,7 @@ class Bucket:
 
     def grant(self, name, value):
         self.grants = self.grants._replace(**{name: value})
-        self.absent[name], self.returned[name] = self.away | self.in_snapshots(), set()
+        self.absent[name], self.returned[name] = self.away | self.in_snapshots() | self.restored, set()
         for version in {*self.sightings, *(one for history in self.histories.values() for one in history)}:
             version.withheld.discard(name)
 
@@ -162,6 +162,8 @@ class Bucket:
             version.withheld.update(name for name, returned in self.returned.items() if returned & above)
         if change.restores:
             self.restored.add(sighting.file.inode)
+            held = {seen.file.inode for other, seen in self.sightings.items() if other.data == version.data}
+            version.withheld.update(name for name, absent in self.absent.items() if held & absent)
             version.withheld.update(name for name, contents in self.absent.items() if version.data in contents)
             if version.data in self.in_snapshots() and (self.grants.acl or version.withheld):
                 version.withheld.update(Grants._fields)
