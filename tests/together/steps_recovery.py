@@ -9,6 +9,7 @@ from model import ROOT, SNAPSHOTS, join
 from run import step
 from shelf import NAME, opened, timestamp, version_at
 from steps_rollback import command
+from steps_versions import delete_object, delete_version
 from verdict import Refused, expect, require
 
 MOST_SNAPSHOTS = 2
@@ -60,10 +61,20 @@ def restore_key_to_version(run, mount, key, position, tight):
 
 @step('tree-recovery', 2, directory=['', '', 'd'], back=BACK)
 def restore_tree_to_time(run, mount, directory, back, tight):
-    """It destroys nothing. If it fails in part, each key is as it was then, or as it was before the command."""
+    """It destroys nothing. Each key is as it was then, or the command names it or a directory above it, and leaves it as it is."""
     shelf, bucket = opened(run)
     require(not directory or directory in bucket.directories)
-    moment, before = moment_before(shelf, back), contents(bucket)
+    restore_tree(run, mount, directory, moment_before(shelf, back), tight)
+
+
+def paths_above(top, key):
+    """The path of @key, and those of its directories with a slash at the end."""
+    return [top + '/' + key[:end] for end in range(len(key) + 1) if end in (0, len(key)) or key[end - 1] == '/']
+
+
+def restore_tree(run, mount, directory, moment, tight=False):
+    shelf, bucket = opened(run)
+    before = contents(bucket)
     keys = [key for key in bucket.histories if is_below(key, directory)]
     must = not tight and all(bucket.must_restore(key, moment) for key in keys) and all(version.kept for version in bucket.sightings)
     must = must and not allowances.AGE_OF_A_FILE.covers(bucket.renamed_at > moment.time)
@@ -77,9 +88,25 @@ def restore_tree_to_time(run, mount, directory, back, tight):
         expect(not old[key] or old[key] in bucket.histories[key], 'a version has disappeared', key)
         changed = bucket.content(key) != before.get(key)
         lost = changed and not bucket.current(key) and bucket.held(key, moment) is not None and not bucket.has_record(key, moment)
-        if not failed or (changed and not allowances.NO_HISTORY_ON_MOUNTS.covers(lost)):
+        named = failed and any(path + ': ' in failed for path in paths_above(shelf.at(mount, '').rstrip('/'), key))
+        if not named or (changed and not allowances.NO_HISTORY_ON_MOUNTS.covers(lost)):
             bucket.check_restored(key, moment)
     run.counts['(tree restore %s)' % ('incomplete' if failed else 'complete')] += 1
+
+
+@step('tree-recovery', 1.5, key=KEYS, position=[0, -1, -1])
+def erase_key(run, mount, key, position):
+    """Deletes a key and then all its versions, empties the trash, and tries to restore the tree as it was before."""
+    shelf, bucket = opened(run)
+    require(bucket.current(key) and not any(version.locked() for version in bucket.histories[key]))
+    moment = moment_before(shelf, 1)
+    delete_object(run, key, 'writer')
+    while bucket.histories[key]:
+        delete_version(run, key, position, 'writer', False)
+    with shelf.changing():
+        run.tercet('trash', 'empty', shelf.at(mount, ''))
+        bucket.in_trash.clear()
+    restore_tree(run, mount, '', moment)
 
 
 @step('recovery', 3, path=KEYS + ['', '', 'd'])
