@@ -163,7 +163,7 @@ static int nodes_refusal(struct meta_server *s, const struct class_req *req, boo
     if (req->op == CLASS_REMOVE && !class_by_name(fsm_classes(s->fsm), req->into))
         return removal_refusal(s, class_by_name(fsm_classes(s->fsm), req->name)->id);
     if (new_layout && !zones_suffice(nodes, n, shape_width(req->shape), req->shape.k, 1))
-        return -TC_E_QUORUM_LOST;
+        return stores_arriving(s) ? -TC_E_AGAIN : -TC_E_QUORUM_LOST;
     return restricts && !zones_suffice(nodes, n, fsm_genesis(s->fsm)->n, 1, fsm_genesis(s->fsm)->n - 1) ? -TC_E_QUORUM_LOST : 0;
 }
 
@@ -175,8 +175,7 @@ static int command_start(struct meta_server *s, const struct request *q, bool ne
     uint32_t n;
     int r;
 
-    if (stores_unheard(s) || (new_layout && stores_arriving(s)) || s->lead->pg_update.in_flight || s->lead->plan_job ||
-        (req->accepts && !layouts_surveyed(s)))
+    if (stores_unheard(s) || s->lead->pg_update.in_flight || s->lead->plan_job || (req->accepts && !layouts_surveyed(s)))
         return -TC_E_AGAIN;
     nodes = candidates(s, req->shape.disks, &n);
     r = nodes_refusal(s, req, new_layout, nodes, n);
@@ -262,7 +261,7 @@ void class_preview_request(struct meta_server *s, const struct request *q)
     struct placement_store *nodes;
     int r = fsm_class_check(s->fsm, req);
 
-    if (!valid || r == -TC_E_AGAIN || stores_unheard(s) || stores_arriving(s)) {
+    if (!valid || r == -TC_E_AGAIN || stores_unheard(s)) {
         server_reply(s, q->peer, q->id, q->type, valid ? -TC_E_AGAIN : -TC_E_INVAL, NULL, NULL);
         return;
     }
@@ -277,7 +276,10 @@ void class_preview_request(struct meta_server *s, const struct request *q)
         preview_layout(s, req->shape, nodes, &res);
     else
         res.nodes.n = 0;
-    server_reply(s, q->peer, q->id, q->type, 0, &class_preview_res_schema, &res);
+    if (r == -TC_E_AGAIN)
+        server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
+    else
+        server_reply(s, q->peer, q->id, q->type, 0, &class_preview_res_schema, &res);
     free(res.nodes.items);
     free(nodes);
 }
