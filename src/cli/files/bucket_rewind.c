@@ -264,7 +264,7 @@ static char *key_here(const struct rewind *w, const char *name)
 static void departures_check(struct rewind *w, const char *prefix, const struct absence *times)
 {
     if (times->entered > w->when && times->btime <= w->when)
-        problem(w, FAIL_INCOMPLETE, prefix, "a file that was no version has since left it or its trash, and may have been there then");
+        problem(w, FAIL_INCOMPLETE, prefix, "a file of which the bucket has no version has since left it, and may have been there then");
 }
 
 /* If the top of the tree has been deleted since, its record has passed to the nearest directory that has not. */

@@ -88,6 +88,7 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
                           .session = f->res->session};
     uint64_t began = f->now, keep, contents = contents_end(f, in);
     bool holds = in->trash.held > 0, one_rule = fsm_level(f) >= LEVEL_RETENTION;
+    const bool is_unfinished = one_rule && !how->version && trash_is_unfinished_copy(name, in->mode);
 
     ASSERT(!how->tree && !how->purge && (!in->version || f->io_error)); /* A version has no name in the trash. */
     if (fsm_level(f) < LEVEL_TRASH)
@@ -95,10 +96,12 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
     keep = MAX(trash_retention(f, S_ISDIR(in->mode) ? in : dir, NULL), how->min_keep) * NS_PER_S;
     if (one_rule && S_ISDIR(in->mode))
         keep = MAX(keep, trash_retention(f, dir, NULL) * NS_PER_S);
-    if (one_rule && !how->version && trash_is_unfinished_copy(name, in->mode))
+    if (is_unfinished)
         keep = 0;
     if ((!keep || is_scratch(f, in, how)) && !holds && !how->min_keep) {
         f->trash_blocks += trash_blocks(in); /* Another of its names may be in the trash. */
+        if (!how->superseded && !is_unfinished && !is_scratch(f, in, how))
+            versions_note_unkept(f, dir, in);
         return;
     }
     if (in->trash.first && f->now > in->trash.last + TRASH_PAUSE_NS)

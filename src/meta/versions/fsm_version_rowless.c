@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Records what happens to the files of a versioned directory that have no rows (PROTOCOL 20.6). They leave no history, but a restore to a
- * time has to know when it cannot vouch for one.
+ * Records what happens to the files and keys of a versioned directory that have no rows (PROTOCOL 20.6). They leave no history, but a
+ * restore to a time has to know when it cannot vouch for one.
  */
 #include "meta/retention/retention.h"
 #include "meta/versions/version_rows.h"
@@ -61,6 +61,23 @@ void versions_note_truncation(struct fsm *f, struct inode *old, const struct ino
 {
     if (in->home && fsm_level(f) >= LEVEL_POSIX && versioned_root(f, fsm_inode_get(f, in->home)))
         old->named = MAX(old->named, in->ctime);
+}
+
+void versions_note_unkept(struct fsm *f, struct inode *dir, const struct inode *in)
+{
+    if (!S_ISDIR(in->mode) && fsm_level(f) >= LEVEL_POSIX && versioned_root(f, dir))
+        note_departure(f, dir, f->now);
+}
+
+/* The row's own content is a deleted file like any other. Only the row knew of the versions that were deleted before it. */
+void versions_note_last_row(struct fsm *f, struct inode *dir, const struct version_row *row)
+{
+    const uint64_t time = MAX(row->gap_from && row->gap_from < row->time ? row->time : 0, row->hole_to);
+
+    if (fsm_level(f) < LEVEL_POSIX || time <= dir->entered)
+        return;
+    note_departure(f, dir, time);
+    effect_add(f, FSM_LINKS_CHANGED, dir->ino, 0);
 }
 
 /* Nothing says whether a deleted directory was in a bucket, so each one collects the times until its own entry leaves the trash. */

@@ -393,6 +393,8 @@ static int drop(struct fsm *f, struct target *t, struct versioning_res *res)
     if (adopts)
         version_adopt(f, &t->key, t->file);
     version_discard(f, t, &v);
+    if (!v.row.older && !v.row.newer)
+        versions_note_last_row(f, t->dir, &v.row);
     *res = (struct versioning_res){.id = t->req->id, .marker = !v.in};
     if (uncovered && !adopts)
         res->closed = version_return(f, t, &below);

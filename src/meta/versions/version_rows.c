@@ -302,7 +302,8 @@ struct inode *version_row_remove(struct fsm *f, const struct version_key *k, uin
     older.newer = row.newer;
     newer.older = row.older;
     if (row.gap_from || !row.older) { /* After an older row, its `superseded` shows the gap. */
-        const uint64_t from = row.gap_from ? row.gap_from : row.ino ? MIN(row.time, row.superseded) : row.superseded;
+        const uint64_t own = row.ino ? row.time : row.hole_to ? row.hole_from : row.superseded;
+        const uint64_t from = row.gap_from ? row.gap_from : MIN(own, row.superseded);
 
         newer.gap_from = newer.gap_from ? MIN(newer.gap_from, from) : from;
     }

@@ -34,6 +34,8 @@ void versions_note_name(struct fsm *f, struct inode *in, struct inode *from, con
 void versions_note_deletion(struct fsm *f, struct inode *in, struct inode *dir);
 /* @old is the previous version that a truncation of @in leaves in the trash. */
 void versions_note_truncation(struct fsm *f, struct inode *old, const struct inode *in);
+/* The file @in has lost a name in @dir, and the trash does not keep it. */
+void versions_note_unkept(struct fsm *f, struct inode *dir, const struct inode *in);
 /* The entry @t, whose inode is @in, leaves the trash of @dir without returning there. */
 void versions_note_untrashed(struct fsm *f, struct inode *dir, const struct fsm_trash *t, const struct inode *in);
 /* The content of @in may have changed at @time without getting a row. It then no longer counts as a file from before versioning. */

@@ -451,6 +451,43 @@ def files_without_rows(s):
 
 
 @suite.case
+def erased_keys(s):
+    """A key can lose its whole history, and the trash need not have any of it."""
+    d = s.bucket('erased')
+    rows = {name: [upload(s.s3, f'/erased/{name}/key', b'old')]
+            for name in ('oldest-first', 'newest-first', 'replaced', 'no-trash', 'pruned/below', 'expired')}
+    rows['expired'].append(mark_deleted(s.s3, '/erased/expired/key'))
+    first_marker = mark_deleted(s.s3, '/erased/hole/key')
+    rows['hole'] = [upload(s.s3, '/erased/hole/key', b'old')]
+    for name in 'mount', 'expired':
+        os.makedirs(f'{d}/{name}', exist_ok=True)
+    for name in os.listdir(d):
+        write(f'{d}/{name}/other', 'old')
+    for name in 'no-trash', 'mount':
+        tercet('trash', 'keep', f'{d}/{name}', '0')
+    when = moment()
+
+    for name in 'oldest-first', 'newest-first', 'pruned/below', 'hole':
+        rows[name].append(mark_deleted(s.s3, f'/erased/{name}/key'))
+    rows['newest-first'].reverse()
+    rows['replaced'].append(upload(s.s3, '/erased/replaced/key', b'new'))
+    for name, versions in rows.items():
+        for version in versions:
+            s.drop(f'/erased/{name}/key', version)
+    upload(s.s3, '/erased/hole/key', b'new')
+    s.drop('/erased/hole/key', first_marker)
+    os.unlink(d + '/mount/other')
+    tercet('trash', 'empty', d)
+
+    result = json.loads(tercet('versions', d, '--json', '--restore=' + when, status=1).splitlines()[-1])
+    reported = {os.path.relpath(p['path'], d) for p in result['problems']}
+    assert reported == {'oldest-first', 'newest-first', 'replaced', 'no-trash', 'pruned', 'mount', 'hole/key'}, result
+    assert read(d + '/hole/key') == 'new'
+    tercet('versions', d, '--restore=' + moment(), status=0)
+    print('ok: a restore to a time reports the directory of a key that has left no trace')
+
+
+@suite.case
 def settings_return(s):
     def setting(path):
         return json.loads(tercet('lock', 'show', '--json', path))['items'][0]
@@ -485,7 +522,7 @@ def main():
         c.start()
         site = Site(c)
         for step in suite.chosen(deleted_versions, every_way_in, refused_deletions, private_directories, replaced_directories, whole_tree,
-                                 doubtful_history, files_without_rows, settings_return):
+                                 doubtful_history, files_without_rows, erased_keys, settings_return):
             step(site)
 
 
