@@ -3,9 +3,11 @@
 import os
 
 import allowances
+from bucket import PUBLIC
 from compare import same_tree
 from model import DIRECTORY, FILE, MOST_NODES, SNAPSHOTS, join, usage_of
 from run import step
+from shelf import read_access
 from verdict import Refused, expect, require
 
 MOST_SNAPSHOTS = 4
@@ -69,6 +71,7 @@ def restore_version(run, mount, source):
     require(run.model.parent(source).origin is parent)
     size, entries = len(version.data), 1
     in_place = run.model.parent(source).origin_inode in (None, parent.inode) and version.sharing < DEEPEST_COPY
+    in_place = in_place and read_access(run.at(mount, source)).s3_acl != PUBLIC     # A copy may have to lose that (PROTOCOL 16.9).
     if in_place and current and len(run.model.names_of(current)) == 1 and not run.is_open(current):
         size, entries = size - len(current.data), 0
     excuses = ['quota'] if run.quota_errors([path], size, entries) else []
