@@ -128,6 +128,12 @@ static size_t key_position(const struct rewind *w, const char *name)
 
 /* ---- the trash ---- */
 
+static void departures_check(struct rewind *w, const char *prefix, const struct absence *times)
+{
+    if (times->entered > w->when && times->btime <= w->when)
+        problem(w, FAIL_INCOMPLETE, prefix, "a file of which the bucket has no version has since left it, and may have been there then");
+}
+
 /* A deleted version whose directories are gone has them in its name (PROTOCOL 20.2). */
 static char *key_in_trash(const char *dir, const struct trash_entry *e)
 {
@@ -160,6 +166,7 @@ static void trash_search(struct rewind *w, const char *dir, const struct trash_e
 
             if (r)
                 failed(w, key, "cannot list the deleted directory", r);
+            departures_check(w, key, &(struct absence){.btime = e->btime, .entered = e->entered});
             trash_search(w, key, &inside);
             trash_entries_free(&inside);
         } else if (!S_ISDIR(e->mode) && existed && starts_with(key, w->tree->prefix)) {
@@ -261,19 +268,13 @@ static char *key_here(const struct rewind *w, const char *name)
     return key;
 }
 
-static void departures_check(struct rewind *w, const char *prefix, const struct absence *times)
-{
-    if (times->entered > w->when && times->btime <= w->when)
-        problem(w, FAIL_INCOMPLETE, prefix, "a file of which the bucket has no version has since left it, and may have been there then");
-}
-
-/* If the top of the tree has been deleted since, its record has passed to the nearest directory that has not. */
+/* If the top of the tree has been deleted since, its record has passed to the nearest directory that has been in place. */
 static void ancestors_check(struct rewind *w)
 {
     char *prefix = tc_strdup(w->tree->prefix);
     struct absence times = times_of(w->tree->top, *prefix ? prefix : ".");
 
-    while (*prefix && (!times.btime || times.btime > w->when)) {
+    while (*prefix && (!times.btime || MAX(times.btime, times.named) > w->when)) {
         char *slash = memrchr(prefix, '/', strlen(prefix) - 1);
 
         *(slash ? slash + 1 : prefix) = '\0';

@@ -1138,7 +1138,8 @@ WIRE_DECLARE(trash_list_req, TRASH_LIST_REQ)
     F(boolean, hot_journal, 19, false) /* as in unlink_req */                                  \
     S(deleter, deleter, 20, false)                                                             \
     F(u32, gid, 21, false)                                                                     \
-    F(u64, acl_hash, 22, false)     /* of a directory: XXH3 of its access ACL, or 0 */
+    F(u64, acl_hash, 22, false)     /* of a directory: XXH3 of its access ACL, or 0 */          \
+    F(u64, entered, 23, false)      /* of a directory: as in struct attr */
 WIRE_DECLARE(trash_item, TRASH_ITEM)
 #define TRASH_LIST_RES(F, S, L)                                                                \
     L(trash_item, items, 1, false)                                                             \

@@ -64,7 +64,7 @@ void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const 
     } else {
         usage_name_put(f, to->dir, to->cookie, in);
     }
-    versions_note_name(f, in, from ? from->dir : NULL, to->dir, was_version);
+    versions_note_name(f, in, from ? from->dir : NULL, to, was_version);
     if (S_ISDIR(in->mode))
         trash_dir_named(f, in);
     write_once_note(f, in);

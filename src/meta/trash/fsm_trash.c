@@ -129,6 +129,7 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
     set_deleter(f, &t, how->by);
     trash_put(f, &t);
     hold(f, dir, &t, began, dir->mtime);
+    versions_note_trashed(f, dir, &t, in);
     in->trash.names++;
     f->trash_names++;
     f->trash_blocks += trash_blocks(in);

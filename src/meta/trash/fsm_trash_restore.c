@@ -69,6 +69,7 @@ static struct inode *dir_again(struct fsm *f, const struct inode *old, uint64_t 
 
     in->parent = parent;
     in->entered = old->entered;
+    in->last_trashed = old->last_trashed;
     if (old->trash.first)
         in->mtime = old->trash.mtime;
     if (keep)

@@ -3,8 +3,10 @@
  * Records what happens to the files and keys of a versioned directory that have no rows (PROTOCOL 20.6). They leave no history, but a
  * restore to a time has to know when it cannot vouch for one.
  */
+#include "meta/fsm/standing.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/version_rows.h"
+#include "namespace/trash_rule.h"
 
 #define ENTERED_BEFORE 1 /* in inode.entered: the file has left a versioned directory, so it may have been in this one at any time */
 
@@ -36,12 +38,13 @@ static void note_move(struct fsm *f, struct inode *in, struct inode *from, const
         in->entered = f->now;
 }
 
-void versions_note_name(struct fsm *f, struct inode *in, struct inode *from, const struct inode *dir, bool was_version)
+/* Under the name of an unfinished copy, a file can be deleted without a trace, so getting such a name counts as leaving. */
+void versions_note_name(struct fsm *f, struct inode *in, struct inode *from, const struct dentry *to, bool was_version)
 {
-    struct inode *root = (S_ISDIR(in->mode) ? in->size > 0 : in->nlink > 1) ? versioned_root(f, dir) : NULL;
+    struct inode *root = (S_ISDIR(in->mode) ? in->size > 0 : in->nlink > 1) ? versioned_root(f, to->dir) : NULL;
 
-    if (from && from != dir && !S_ISDIR(in->mode) && fsm_level(f) >= LEVEL_POSIX)
-        note_move(f, in, from, dir, was_version);
+    if (from && (from != to->dir || trash_is_unfinished_copy(to->name, in->mode)) && !S_ISDIR(in->mode) && fsm_level(f) >= LEVEL_POSIX)
+        note_move(f, in, from, to->dir, was_version);
     if (root) {
         root->may_have_links = true;
         inode_dirty(f, root);
@@ -69,24 +72,40 @@ void versions_note_unkept(struct fsm *f, struct inode *dir, const struct inode *
         note_departure(f, dir, f->now);
 }
 
-/* The row's own content is a deleted file like any other. Only the row knew of the versions that were deleted before it. */
-void versions_note_last_row(struct fsm *f, struct inode *dir, const struct version_row *row)
+/*
+ * The row's own content is a deleted file like any other. Only the row knew of the versions that were deleted before it. The directories on
+ * the key's path may be younger than those, so the record goes up to the first that is not.
+ */
+void versions_note_last_row(struct fsm *f, const struct version_key *k, struct inode *dir, const struct version_row *row)
 {
-    const uint64_t time = MAX(row->gap_from && row->gap_from < row->time ? row->time : 0, row->hole_to);
+    const bool has_gap = row->gap_from && row->gap_from < row->time;
+    const uint64_t from = has_gap ? row->gap_from : row->time, until = MAX(has_gap ? row->time : 0, row->hole_to);
 
-    if (fsm_level(f) < LEVEL_POSIX || time <= dir->entered)
-        return;
-    note_departure(f, dir, time);
-    effect_add(f, FSM_LINKS_CHANGED, dir->ino, 0);
+    while (dir && until && fsm_level(f) >= LEVEL_POSIX) {
+        note_departure(f, dir, until);
+        effect_add(f, FSM_LINKS_CHANGED, dir->ino, 0);
+        dir = dir != k->root && dir->btime > from ? dir_above(f, dir, ANCESTRY_LINKED) : NULL;
+    }
 }
 
-/* Nothing says whether a deleted directory was in a bucket, so each one collects the times until its own entry leaves the trash. */
+/* Until when the trash entry @t, whose inode is @in, was or contained a file without a row. */
+static uint64_t rowless_until(const struct fsm_trash *t, const struct inode *in)
+{
+    return S_ISDIR(in->mode) ? in->last_trashed : t->superseded ? 0 : t->removed;
+}
+
+void versions_note_trashed(struct fsm *f, struct inode *dir, const struct fsm_trash *t, const struct inode *in)
+{
+    if (fsm_level(f) >= LEVEL_POSIX && rowless_until(t, in) > dir->last_trashed && versioned_root(f, dir))
+        dir->last_trashed = rowless_until(t, in);
+}
+
+/* A deleted directory was in a bucket if it has noted such a file. Its trash item then shows the record. */
 void versions_note_untrashed(struct fsm *f, struct inode *dir, const struct fsm_trash *t, const struct inode *in)
 {
-    const bool held_files = !S_ISDIR(in->mode) ? !t->superseded : in->size || in->trash.held;
-    const uint64_t time = held_files ? t->removed : S_ISDIR(in->mode) ? in->entered : 0;
+    const uint64_t time = rowless_until(t, in);
 
-    if (fsm_level(f) < LEVEL_POSIX || time <= dir->entered || (dir->nlink && !versioned_root(f, dir)))
+    if (fsm_level(f) < LEVEL_POSIX || time <= dir->entered || (dir->nlink ? !versioned_root(f, dir) : !dir->last_trashed))
         return;
     note_departure(f, dir, time);
     if (dir->nlink)

@@ -28,14 +28,16 @@ bool version_adopt_file(struct fsm *f, struct inode *root, struct inode *in);
 int versions_upload_check(struct fsm *f, const struct inode *in, const struct inode *dir, struct wire_str name);
 /* Returns MLINK or BUSY if the file @in cannot get a row itself. */
 int version_admit(const struct inode *in);
-/* Call this after @in has got a name in @dir, by a move from the directory @from unless that is NULL. Its row stays if it @was_version. */
-void versions_note_name(struct fsm *f, struct inode *in, struct inode *from, const struct inode *dir, bool was_version);
+/* Call this after @in has got the name @to, by a move from the directory @from unless that is NULL. Its row stays if it @was_version. */
+void versions_note_name(struct fsm *f, struct inode *in, struct inode *from, const struct dentry *to, bool was_version);
 /* Call this before @in, which may be of any type, loses a name in @dir. */
 void versions_note_deletion(struct fsm *f, struct inode *in, struct inode *dir);
 /* @old is the previous version that a truncation of @in leaves in the trash. */
 void versions_note_truncation(struct fsm *f, struct inode *old, const struct inode *in);
 /* The file @in has lost a name in @dir, and the trash does not keep it. */
 void versions_note_unkept(struct fsm *f, struct inode *dir, const struct inode *in);
+/* The entry @t, whose inode is @in, enters the trash of @dir, which the caller marks as dirty. */
+void versions_note_trashed(struct fsm *f, struct inode *dir, const struct fsm_trash *t, const struct inode *in);
 /* The entry @t, whose inode is @in, leaves the trash of @dir without returning there. */
 void versions_note_untrashed(struct fsm *f, struct inode *dir, const struct fsm_trash *t, const struct inode *in);
 /* The content of @in may have changed at @time without getting a row. It then no longer counts as a file from before versioning. */

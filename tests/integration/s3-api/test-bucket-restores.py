@@ -432,8 +432,8 @@ def files_without_rows(s):
     result = json.loads(tercet('versions', d, '--json', '--restore=' + when, status=1).splitlines()[-1])
     reported = {os.path.relpath(p['path'], d) for p in result['problems']}
     assert ('opened' in reported) == (read(d + '/opened') == 'new'), result     # If its write lease had ended, it has become a version.
-    assert reported - {'opened'} == {'linked', 'truncated', 'out', 'back', 'back/file', 'gone', 'symlink', 'taken', 'emptied',
-                                     'purged'}, result
+    assert reported - {'opened'} == {'linked', 'truncated', 'out', 'back', 'back/file', 'gone', 'gone/below', 'symlink', 'taken',
+                                     'emptied', 'purged'}, result
     assert (result['unchanged'], result['deleted']) == (1, 0), result
     os.mkdir(d + '/gone/below')
     refused('has since left it', 'versions', d + '/gone/below/', '--restore=' + when)
@@ -481,10 +481,48 @@ def erased_keys(s):
 
     result = json.loads(tercet('versions', d, '--json', '--restore=' + when, status=1).splitlines()[-1])
     reported = {os.path.relpath(p['path'], d) for p in result['problems']}
+    reported.discard('.')       # An upload can be dated just before the directory that was created for it.
     assert reported == {'oldest-first', 'newest-first', 'replaced', 'no-trash', 'pruned', 'mount', 'hole/key'}, result
     assert read(d + '/hole/key') == 'new'
     tercet('versions', d, '--restore=' + moment(), status=0)
     print('ok: a restore to a time reports the directory of a key that has left no trace')
+
+
+@suite.case
+def deleted_directories(s):
+    """What a directory has lost is still reported after it was deleted, created again or restored, and nothing else is."""
+    top = {name: s.bucket(name) for name in ('recreated', 'returns', 'taken', 'unfinished', 'intact')}
+    for name in 'recreated', 'returns':
+        upload(s.s3, f'/{name}/a/lost', b'old')
+        upload(s.s3, f'/{name}/a/kept', b'old')
+    for name in 'taken', 'unfinished':
+        os.mkdir(top[name] + '/a')
+        write(top[name] + '/a/lost', 'old')
+    expired = upload(s.s3, '/intact/a/b/key', b'older')
+    upload(s.s3, '/intact/a/b/key', b'old')
+    when = moment()
+
+    for name in 'recreated', 'returns', 'taken':
+        shutil.rmtree(top[name] + '/a')
+    upload(s.s3, '/recreated/a/kept', b'new')
+    for name in 'recreated', 'returns':
+        for row in reversed(list_versions(s.s3, name, prefix='a/lost')):
+            s.drop(f'/{name}/a/lost', row.id)
+    tercet('trash', 'empty', top['returns'], trash_id(top['returns']))
+    tercet('trash', 'restore', top['taken'] + '/a/lost', '--to=' + s.root + '/taken-out')
+    temporary = top['unfinished'] + '/a/.tercet-restore-0123456789abcdef'
+    os.rename(top['unfinished'] + '/a/lost', temporary)
+    os.unlink(temporary)
+    s.drop('/intact/a/b/key', expired)
+    mark_deleted(s.s3, '/intact/a/b/key')
+    for name in 'recreated', 'intact':
+        tercet('trash', 'empty', top[name])
+
+    for path in top['recreated'], top['returns'] + '/a/', top['returns'] + '/a/', top['taken'], top['unfinished']:
+        refused('has since left it', 'versions', path, '--restore=' + when)
+    tercet('versions', top['intact'], '--restore=' + when, status=0)
+    assert tree(top['intact']) == {'a/b/key': 'old'}
+    print('ok: a restore to a time reports the losses of deleted directories')
 
 
 @suite.case
@@ -521,8 +559,9 @@ def main():
     with Cluster(1, 3, cluster_conf='pg_count=16') as c:
         c.start()
         site = Site(c)
-        for step in suite.chosen(deleted_versions, every_way_in, refused_deletions, private_directories, replaced_directories, whole_tree,
-                                 doubtful_history, files_without_rows, erased_keys, settings_return):
+        for step in suite.chosen(deleted_versions, every_way_in, refused_deletions, private_directories, replaced_directories,
+                                 whole_tree, doubtful_history, files_without_rows, erased_keys, deleted_directories,
+                                 settings_return):
             step(site)
 
 
