@@ -50,3 +50,21 @@ bool dir_replaces_more_private(const char *saved, const char *live)
 
     return !access_read(saved, &was, &old) || !access_read(live, &is, &ino) || (old != ino && admits_more(&was, &is));
 }
+
+/* One directory cannot have two owners, groups or ACLs, so where those differ, it admits only the caller. */
+bool dir_narrow(const char *saved, const char *live, struct dir_access *out)
+{
+    const uint32_t others = S_IRWXG | S_IRWXO;
+    struct dir_access was, is;
+    uint64_t ino;
+
+    if (!access_read(saved, &was, &ino) || !access_read(live, &is, &ino))
+        return false;
+    *out = is;
+    out->mode &= was.mode | ~others;
+    if (admits_more(&was, out) || (is.acl_hash && (is.mode & S_IRWXG) && !(out->mode & S_IRWXG))) /* An empty mask disables an ACL. */
+        out->mode &= ~others;
+    if (admits_more(&was, out))
+        out->uid = geteuid();
+    return out->mode != is.mode || out->uid != is.uid;
+}

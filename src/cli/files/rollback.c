@@ -19,11 +19,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "cli/progress.h"
-#include "namespace/acl.h"
 #include "namespace/journal_rule.h"
 
 #define PASSES_MAX 8
@@ -223,43 +221,30 @@ static int attributes_refusal(const struct stat *was, const struct stat *is, int
     return was->st_gid == (is ? is : &made)->st_gid && (!(was->st_mode & S_ISGID) || (is && is->st_mode == was->st_mode)) ? 0 : -EPERM;
 }
 
-static bool same_acl(int a, int b)
-{
-    static char values[2][XATTR_SIZE_MAX];
-    char path[FD_PATH_MAX];
-    const ssize_t n = getxattr(fd_path(a, path), ACL_ACCESS, values[0], XATTR_SIZE_MAX);
-    const ssize_t other = getxattr(fd_path(b, path), ACL_ACCESS, values[1], XATTR_SIZE_MAX);
-
-    return n == other && (n < 0 || memcmp(values[0], values[1], (size_t)n) == 0);
-}
-
 /*
- * The current directory gets its attributes last, but the files that return must not lie in one that is more open than theirs was. Any
- * error recurs then, and is reported.
+ * The current directory gets its attributes last. Until then it holds both present files and files that return, so it must be as private
+ * as it is now and as it was. Any error recurs when it gets them, and is reported then.
  */
 static void dir_restrict(struct run *x)
 {
     struct walk_level *l = walk_here(&x->walk);
-    char path[FD_PATH_MAX], step[VERSION_STEP_MAX];
+    char saved[FD_PATH_MAX], live[FD_PATH_MAX];
     struct restore_limits limits;
+    struct dir_access narrow;
     struct stat was, is;
-    mode_t excess;
 
     if (!is_real(x) || !l->has[SAVED] || (l->marks & CREATED) || fstat(l->fd[SAVED], &was) < 0 || fstat(l->fd[LIVE], &is) < 0 ||
-        !caller_owns(&is))
+        !caller_owns(&is) || !dir_narrow(fd_path(l->fd[SAVED], saved), fd_path(l->fd[LIVE], live), &narrow))
         return;
-    excess = is.st_mode & ~was.st_mode & (S_IRWXG | S_IRWXO);
-    if ((was.st_uid != is.st_uid || was.st_gid != is.st_gid || !same_acl(l->fd[SAVED], l->fd[LIVE])) &&
-        attributes_refusal(&was, &is, -1) == 0 && restore_limits_find(l->fd[LIVE], "", was.st_mode, &limits) == 0 &&
-        !version_attrs_equal(l->fd[SAVED], &was, l->fd[LIVE], &is, &limits)) {
-        limits.object.withheld |= ~is.st_mode & (S_IRWXG | S_IRWXO); /* Its present files are still in it. */
-        (void)!version_attrs_copy(l->fd[SAVED], &was, l->fd[LIVE], &limits, step);
-        if (fstat(l->fd[LIVE], &is) == 0)
-            dir_unlock(x, l->fd[LIVE], &is);
-        l->marks |= RESTRICTED;
-    } else if (excess && chmod(fd_path(l->fd[LIVE], path), is.st_mode & 07777 & ~excess) == 0) {
-        l->marks |= RESTRICTED;
-    }
+    if (restore_limits_find(l->fd[LIVE], "", was.st_mode, &limits) < 0)
+        limits.object.withheld = ~is.st_mode & (S_IRWXG | S_IRWXO);
+    else if (version_attrs_equal(l->fd[SAVED], &was, l->fd[LIVE], &is, &limits))
+        return;
+    l->place->withheld = limits.object.withheld;
+    l->marks |= RESTRICTED;
+    (void)chmod(live, narrow.mode & 07777);
+    if (narrow.uid != is.st_uid)
+        (void)!chown(live, narrow.uid, (gid_t)-1);
 }
 
 static void enter(struct run *x, const char *name, int saved, int live, struct place *p, bool is_new)
@@ -531,6 +516,8 @@ static void dir_attributes(struct run *x)
     struct restore_limits limits;
 
     r = r < 0 ? r : restore_limits_find(l->marks & CREATED ? -1 : to, "", was.st_mode, &limits);
+    if (l->marks & RESTRICTED)
+        limits.object.withheld = l->place->withheld;
     if (r == 0)
         run_note_limits(x, NULL, &was, &limits);
     if (r == 0 && to >= 0 && !(l->marks & RESTRICTED) && (!mtime_would_change || caller_owns(&is)) &&

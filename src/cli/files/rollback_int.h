@@ -22,7 +22,7 @@ enum {
     ENTRIES_CHANGED = 4, /* Its entries have changed, or would, which changes its modification time. */
     CREATED = 8, /* This pass has created it. */
     NOT_WRITE_ONCE = 16, /* Its files need not be checked for locks. */
-    RESTRICTED = 32, /* It has already lost the permissions that it lacks in the snapshot. */
+    RESTRICTED = 32, /* It has lost permissions until it gets those of the snapshot. */
 };
 
 #define NOTES_MAX 1000 /* of each kind, about files; every directory is named */

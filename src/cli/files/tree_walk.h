@@ -24,6 +24,7 @@ struct place {
     const char *name;
     bool wanted;  /* The snapshot contains this very directory, possibly under another path. */
     bool counted; /* It was reported as changed. */
+    uint32_t withheld; /* the permissions that it must not gain, judged by its mode before a rollback restricted that */
     struct quota_scope *quota; /* for the caller */
     UT_hash_handle hh;
 };

@@ -11,10 +11,20 @@
 #define BARRIER_NONE 1 /* 0 means that the version lost its name below LEVEL_POSIX. */
 #define ADMITS ((uint32_t)(S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH))
 
+/* The mode of the top does not show whom its ACL admits. One that admits nobody may be closed only for the duration of a rollback. */
+static uint32_t top_admits(struct fsm *f, const struct inode *root)
+{
+    struct kv_value acl = {0};
+    const bool has_acl = root->xattrs && row_get(f, key_xattr(root->ino, wire_str_of(ACL_ACCESS)), &acl) == 0;
+
+    kv_value_free(&acl);
+    return has_acl || !(root->mode & ADMITS) ? ADMITS : root->mode & ADMITS;
+}
+
 static uint64_t barrier_add(struct fsm *f, uint64_t barrier, const struct inode *root, const struct inode *dir)
 {
     const uint32_t words[] = {htole32(dir->mode & ADMITS), htole32(dir->uid), htole32(dir->gid)};
-    const bool is_as_open = (dir->mode & ADMITS) == ADMITS || (!(root->mode & ~dir->mode & ADMITS) && dir->gid == root->gid);
+    const bool is_as_open = (dir->mode & ADMITS) == ADMITS || (dir->gid == root->gid && !(top_admits(f, root) & ~dir->mode));
     struct kv_value acl = {0};
 
     if (dir->xattrs)

@@ -5,6 +5,7 @@ import json
 import os
 import shutil
 import stat
+import struct
 import subprocess
 import time
 
@@ -267,6 +268,52 @@ def replaced_directories(s):
     tercet('snapshot', 'restore', d, 'open')    # It opens the directory only after it has replaced the file.
     assert mode(d + '/sub') == before and 'stricter mode' in tercet('versions', d + '/sub/file', '--restore=' + version)
     print('ok: no restore puts a private file into a more open directory')
+
+
+def access_set(path, uid, gid, bits, guest=None):
+    """The user @guest is admitted by an ACL."""
+    entries = [(1, 7, -1), *([(2, 5, guest), (16, 5, -1)] if guest else []), (4, 5, -1), (32, 0, -1)]
+    os.setxattr(path, 'system.posix_acl_access', struct.pack('<I', 2) + b''.join(struct.pack('<HHi', *one) for one in sorted(entries)))
+    os.chown(path, uid, gid)
+    os.chmod(path, bits)
+
+
+@suite.case
+def changed_audiences(s):
+    """A secret is uploaded where user 2000 has no access, and a rollback gives its directories back to that user."""
+    os.chmod(s.c.dir, 0o755)
+    opened, closed = (0, 0, 0o755), (0, 0, 0o700)
+    cases = {'group': {'/sub': ((0, 2000, 0o750), (0, 1000, 0o750))}, 'owner': {'/sub': ((2000, 0, 0o700), (1000, 0, 0o700))},
+             'acl': {'/sub': ((0, 0, 0o750, 2000), (0, 0, 0o750))}, 'mode': {'/sub': ((0, 0, 0o705), (0, 0, 0o750))},
+             'top': {'': ((0, 2000, 0o750), (0, 0, 0o755)), '/sub': (opened, closed)},
+             'top-acl': {'': ((0, 0, 0o750, 2000),) * 2, '/sub': (opened, (0, 0, 0o750))}}
+
+    def guest_reads(path):
+        return subprocess.run(['cat', path], user=2000, group=2000, extra_groups=[], capture_output=True, check=False).returncode == 0
+
+    for name, directories in cases.items():
+        d = s.bucket('audience-' + name)
+        upload(s.s3, f'/audience-{name}/sub/file', b'harmless')
+        for path, (saved, _) in directories.items():
+            access_set(d + path, *saved)
+        os.mkdir(d + '/.snapshots/before')
+        for path, (_, live) in directories.items():
+            access_set(d + path, *live)
+        version = upload(s.s3, f'/audience-{name}/sub/file', b'secret')
+        assert not guest_reads(d + '/sub/file'), name
+        tercet('snapshot', 'restore', d, 'before')
+        assert guest_reads(d + '/sub/file'), name
+        tercet('versions', d + '/sub/file', '--restore=' + version)
+        assert read(d + '/sub/file') == 'secret' and not guest_reads(d + '/sub/file'), name
+
+    d = s.bucket('published', x_amz_acl='public-read')
+    upload(s.s3, '/published/sub/file', b'public')
+    access_set(d + '/sub', 1000, 1000, 0o711)
+    os.mkdir(d + '/.snapshots/before')
+    access_set(d + '/sub', 2000, 2000, 0o711)
+    tercet('snapshot', 'restore', d, 'before')
+    assert (mode(d + '/sub'), os.stat(d + '/sub').st_uid) == (0o711, 1000) and s.is_public('/published/sub/file')
+    print('ok: a version stays private when a rollback gives its directory to other users')
 
 
 @suite.case
@@ -560,7 +607,7 @@ def main():
         c.start()
         site = Site(c)
         for step in suite.chosen(deleted_versions, every_way_in, refused_deletions, private_directories, replaced_directories,
-                                 whole_tree, doubtful_history, files_without_rows, erased_keys, deleted_directories,
+                                 changed_audiences, whole_tree, doubtful_history, files_without_rows, erased_keys, deleted_directories,
                                  settings_return):
             step(site)
 
