@@ -41,6 +41,11 @@ def observe(c, top):
     return {'files': describe(top), 'du': sh('du -a ' + top), **{words[0]: c.must(*words, '--json') for words in commands}}
 
 
+def mirror_run(c):
+    """The result follows the notes, such as that the copy of a locked file has no lock."""
+    return json.loads(c.must('mirror', 'run', 'copy', '--json').splitlines()[-1])
+
+
 def features_stay(c, mount):
     top = mount.path + '/features'
     os.makedirs(top + '/vault')
@@ -52,7 +57,7 @@ def features_stay(c, mount):
     os.unlink(top + '/deleted')
     write(top + '/rewritten', noise('new'))
     c.must('mirror', 'add', 'copy', top, c.dir + '/copy', '--every=manual')
-    assert (run := json.loads(c.must('mirror', 'run', 'copy', '--json')))['data_bytes'] >= 6 * MIB, run
+    assert (run := mirror_run(c))['data_bytes'] >= 6 * MIB, run
     mount.umount()
     before = observe(c, mount.mount().path + '/features')
     with open(c.mount('other').path + '/features/plain', 'r+b') as holder:
@@ -64,7 +69,7 @@ def features_stay(c, mount):
             assert fails_with(errno.EAGAIN, fcntl.flock, rival, fcntl.LOCK_EX | fcntl.LOCK_NB)
     for key, after in observe(c, top).items():
         assert after == before[key], (key, before[key], after)
-    assert (run := json.loads(c.must('mirror', 'run', 'copy', '--json')))['data_bytes'] == 0, run
+    assert (run := mirror_run(c))['data_bytes'] == 0, run
     c.must('mirror', 'verify', 'copy')
     assert fails_with(errno.EPERM, os.unlink, top + '/vault/locked')
     c.must('trash', 'restore', top + '/deleted')
