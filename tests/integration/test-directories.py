@@ -74,8 +74,11 @@ def last_intact_replica():
         with open(chunk, 'r+b') as f:
             f.write(bytes(4096))
         first.start()
-        c.tercet('scrub', check=False)
-        wait_until('the corruption is known', lambda: any('corrupt chunk' in p['what'] for p in c.problems()), 60)
+
+        def finds_corruption():
+            c.tercet('scrub', check=False)      # It misses a node that is still starting.
+            return any('corrupt chunk' in p['what'] for p in c.problems())
+        wait_until('the corruption is known', finds_corruption, 60)
         second.start()
         ends(second, 'Do NOT delete its files')
         print('ok: a directory that may have the last intact replica is to be kept')

@@ -121,8 +121,12 @@ def fragment_with_a_hole(c, old, top):
     shutil.rmtree(c.data(gone.disk))
     os.mkdir(c.data(gone.disk))
     c.daemons[gone.disk].start()
-    wait_until('the replacement', lambda: c.tercet('node', 'replace', gone.disk[-1], '--no-wait'), 60)
-    wait_until('the fragment with a hole', lambda: any(file.disk == gone.disk and file.key == gone.key for file in coded.files()), 120)
+
+    def is_rebuilt():
+        return any(file.disk == gone.disk and file.key == gone.key for file in coded.files())
+    # The new node takes over by itself as soon as the old one counts as down, and the command is refused from then on.
+    wait_until('the replacement', lambda: is_rebuilt() or c.tercet('node', 'replace', gone.disk[-1], '--no-wait'), 120)
+    wait_until('the fragment with a hole', is_rebuilt, 120)
     assert 5 in unreadable(coded.path, coded.content)
     crash_into(c, old)
     assert 5 in unreadable(coded.path, coded.content)
