@@ -70,6 +70,7 @@ cli_sources = files(
   'files/restore_limits.c',
   'files/rollback.c',
   'files/rollback_files.c',
+  'files/rollback_privacy.c',
   'files/rollback_protection.c',
   'files/rollback_settings.c',
   'files/trash_find.c',

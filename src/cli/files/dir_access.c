@@ -27,9 +27,14 @@ static bool access_read(const char *path, struct dir_access *out, uint64_t *out_
     return true;
 }
 
+static bool admits_all(const struct dir_access *dir)
+{
+    return (dir->mode & ADMITS) == ADMITS && !dir->acl_hash;
+}
+
 static bool admits_more(const struct dir_access *was, const struct dir_access *is)
 {
-    if ((was->mode & ADMITS) == ADMITS && !was->acl_hash)
+    if (admits_all(was))
         return false;
     if ((is->mode & ~was->mode & ADMITS) || (is->uid != was->uid && is->uid != 0 && is->uid != geteuid()))
         return true;
@@ -49,6 +54,20 @@ bool dir_replaces_more_private(const char *saved, const char *live)
     uint64_t old, ino;
 
     return !access_read(saved, &was, &old) || !access_read(live, &is, &ino) || (old != ino && admits_more(&was, &is));
+}
+
+bool dir_would_open(const char *live, const char *saved)
+{
+    struct dir_access is;
+
+    return !access_read(live, &is, &(uint64_t){0}) || dir_admits_more(&is, saved);
+}
+
+bool dir_is_private(const char *path)
+{
+    struct dir_access is;
+
+    return !access_read(path, &is, &(uint64_t){0}) || !admits_all(&is);
 }
 
 /* One directory cannot have two owners, groups or ACLs, so where those differ, it admits only the caller. */

@@ -13,5 +13,9 @@ struct dir_access {
 bool dir_admits_more(const struct dir_access *was, const char *live);
 /* The same for the directory @saved in a snapshot. If @live is that very directory, its owner has opened it, and the result is false. */
 bool dir_replaces_more_private(const char *saved, const char *live);
+/* Whether the directory @live would admit more users with the attributes of @saved. */
+bool dir_would_open(const char *live, const char *saved);
+/* Whether the directory @path may keep some user out. */
+bool dir_is_private(const char *path);
 /* Finds a mode and an owner with which @live admits only the users whom it and @saved both admit. Returns false if it does so already. */
 bool dir_narrow(const char *saved, const char *live, struct dir_access *out);

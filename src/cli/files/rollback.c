@@ -64,8 +64,12 @@ int run_nearest_live(const struct run *x)
 
 void run_problem(struct run *x, const char *name, const char *what, int err)
 {
+    struct stat st;
+
     if (x->walk.depth)
         walk_here(&x->walk)->marks |= HOLDS_PROBLEM;
+    if (x->walk.depth && name && (fstatat(here(x, LIVE), name, &st, AT_SYMLINK_NOFOLLOW) == 0 || errno == EACCES))
+        walk_here(&x->walk)->marks |= HOLDS_PRESENT;
     x->unfinished = x->unfinished || err == -EDQUOT;
     rollback_problem(x->r, walk_path(&x->walk, name), tc_asprintf("%s%s%s", what, err ? ": " : "", err ? strerror(-err) : ""));
 }
@@ -221,32 +225,6 @@ static int attributes_refusal(const struct stat *was, const struct stat *is, int
     return was->st_gid == (is ? is : &made)->st_gid && (!(was->st_mode & S_ISGID) || (is && is->st_mode == was->st_mode)) ? 0 : -EPERM;
 }
 
-/*
- * The current directory gets its attributes last. Until then it holds both present files and files that return, so it must be as private
- * as it is now and as it was. Any error recurs when it gets them, and is reported then.
- */
-static void dir_restrict(struct run *x)
-{
-    struct walk_level *l = walk_here(&x->walk);
-    char saved[FD_PATH_MAX], live[FD_PATH_MAX];
-    struct restore_limits limits;
-    struct dir_access narrow;
-    struct stat was, is;
-
-    if (!is_real(x) || !l->has[SAVED] || (l->marks & CREATED) || fstat(l->fd[SAVED], &was) < 0 || fstat(l->fd[LIVE], &is) < 0 ||
-        !caller_owns(&is) || !dir_narrow(fd_path(l->fd[SAVED], saved), fd_path(l->fd[LIVE], live), &narrow))
-        return;
-    if (restore_limits_find(l->fd[LIVE], "", was.st_mode, &limits) < 0)
-        limits.object.withheld = ~is.st_mode & (S_IRWXG | S_IRWXO);
-    else if (version_attrs_equal(l->fd[SAVED], &was, l->fd[LIVE], &is, &limits))
-        return;
-    l->place->withheld = limits.object.withheld;
-    l->marks |= RESTRICTED;
-    (void)chmod(live, narrow.mode & 07777);
-    if (narrow.uid != is.st_uid)
-        (void)!chown(live, narrow.uid, (gid_t)-1);
-}
-
 static void enter(struct run *x, const char *name, int saved, int live, struct place *p, bool is_new)
 {
     int r = walk_enter(&x->walk, name, saved, live, p);
@@ -256,13 +234,13 @@ static void enter(struct run *x, const char *name, int saved, int live, struct p
         return;
     }
     walk_here(&x->walk)->marks |= is_new ? CREATED : 0;
-    dir_restrict(x);
+    privacy_enter(x);
     settings_enter(x, is_new);
 }
 
 /*
  * Moves the directory @p back to @name. If that fails, it is no longer wanted: its content is then restored file by file. The same happens
- * in a public bucket, where the move would publish whatever the directory contains now.
+ * in a public bucket, where the move would publish whatever the directory contains now. One that leaves a private place is closed first.
  */
 static bool dir_move_back(struct run *x, struct place *p, const char *name)
 {
@@ -271,6 +249,7 @@ static bool dir_move_back(struct run *x, struct place *p, const char *name)
 
     p->wanted = from >= 0 && fstatat(from, p->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_ino == p->ino &&
                 caller_may_move(x, from, p->name, &st) && !restore_limits_is_granted(run_nearest_live(x)) &&
+                (!privacy_is_lost(p->parent, privacy_nearest_place(x)) || privacy_close(x, p, from, &st)) &&
                 (!is_real(x) || renameat2(from, p->name, here(x, LIVE), name, RENAME_NOREPLACE) == 0);
     if (p->wanted)
         settings_moved(x, from);
@@ -513,14 +492,19 @@ static void dir_attributes(struct run *x)
     struct stat was = {0}, is = {0};
     int r = fstat(from, &was) < 0 || (to >= 0 && fstat(to, &is) < 0) ? -errno : 0;
     bool mtime_would_change = !is_real(x) && (l->marks & ENTRIES_CHANGED);
+    const bool restricted = l->place && l->place->restricted;
     struct restore_limits limits;
 
+    if (privacy_holds_back(x)) {
+        run_problem(x, NULL, "keeps a restricted mode, because its earlier permissions would expose what could not be rolled back", 0);
+        return;
+    }
     r = r < 0 ? r : restore_limits_find(l->marks & CREATED ? -1 : to, "", was.st_mode, &limits);
-    if (l->marks & RESTRICTED)
+    if (restricted)
         limits.object.withheld = l->place->withheld;
     if (r == 0)
         run_note_limits(x, NULL, &was, &limits);
-    if (r == 0 && to >= 0 && !(l->marks & RESTRICTED) && (!mtime_would_change || caller_owns(&is)) &&
+    if (r == 0 && to >= 0 && !restricted && (!mtime_would_change || caller_owns(&is)) &&
         version_attrs_equal(from, &was, to, &is, &limits))
         return;
     if (r == 0 && is_real(x) && caller_owns(&is))
@@ -532,8 +516,10 @@ static void dir_attributes(struct run *x)
         run_problem(x, NULL, what, r);
     else if (l->place && !l->place->counted)
         run_changed(x, NULL, &x->r->restored);
-    if (l->place)
+    if (l->place) {
         l->place->counted = true;
+        l->place->restricted = false;
+    }
 }
 
 static void leave(struct run *x)
@@ -546,6 +532,8 @@ static void leave(struct run *x)
         settings_leave(x);
     }
     r = walk_leave(&x->walk);
+    if (r == 0 && x->walk.depth && ((left.marks & HOLDS_PRESENT) || (is_real(x) && (left.marks & HOLDS_WANTED))))
+        walk_here(&x->walk)->marks |= HOLDS_PRESENT;
     if (r < 0)
         run_problem(x, x->r->path, "the restore stopped because a directory was moved or locked meanwhile", r);
     else if (!left.has[SAVED])
@@ -573,6 +561,8 @@ static void survey(struct run *x, enum side s)
 
     if (top_enter(x, s == SAVED, s == LIVE) < 0)
         return;
+    if (s == LIVE)
+        privacy_survey(walk_here(&x->walk)->place, x->r->live);
     while (x->walk.depth) {
         struct place *p;
         int fd;
@@ -587,6 +577,8 @@ static void survey(struct run *x, enum side s)
         p = s == LIVE ? walk_note(&x->walk, st.st_ino, e.name) : walk_find(&x->walk, ino_count(st.st_ino));
         if (p && s == SAVED)
             p->wanted = true;
+        else if (p)
+            privacy_survey(p, fd);
         if (st.st_nlink > 2) /* It has subdirectories. */
             (void)!walk_enter(&x->walk, e.name, s == SAVED ? fd : -1, s == LIVE ? fd : -1, p);
         else
@@ -614,7 +606,7 @@ static void pass(struct run *x, enum pass_kind kind)
     if (err < 0) {
         run_problem(x, r->path, "cannot list the directory", err);
     } else {
-        dir_restrict(x);
+        privacy_enter(x);
         settings_enter(x, false);
     }
     while (x->walk.depth) {

@@ -325,7 +325,7 @@ struct slot {
     char step[VERSION_STEP_MAX];
 };
 
-/* The versions of a bucket cannot be exchanged, so the stray gets a spare name first. */
+/* The stray gets a spare name first, if it is a version of a bucket, or if an exchange would take it out of a private directory. */
 static int slot_fill_in_two_steps(struct run *x, struct slot *s, int from_dir, const char *from_name)
 {
     if (!stray_make_way(x, s->stray, s->name))
@@ -338,6 +338,8 @@ static int slot_fill_in_two_steps(struct run *x, struct slot *s, int from_dir, c
 /* Renames @from_name in @from_dir, which is the place @from, to the slot. A stray that is in the slot gets the other name. */
 static int slot_fill(struct run *x, struct slot *s, int from_dir, const struct place *from, const char *from_name, const char *from_path)
 {
+    if (is_real(x) && s->stray && privacy_is_lost(walk_here(&x->walk)->place, from))
+        return slot_fill_in_two_steps(x, s, from_dir, from_name);
     if (is_real(x) && renameat2(from_dir, from_name, here(x, LIVE), s->name, s->stray ? RENAME_EXCHANGE : 0) < 0)
         return errno == EINVAL && s->stray ? slot_fill_in_two_steps(x, s, from_dir, from_name) : -errno;
     if (s->stray && is_real(x))
@@ -392,7 +394,8 @@ static bool move_back(struct run *x, struct slot *s, struct tracked *t)
     int from = walk_open_place(&x->walk, t->dir, &dir);
     bool found = from >= 0 && fstatat(from, t->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_ino == t->ino;
     bool same = found && is_unchanged(x, s->name, s->was, from, t->name, &st);
-    bool exposes = found && !same && restore_limits_is_granted(run_nearest_live(x)); /* It has content that the snapshot lacks. */
+    bool exposes = found && !same && /* It has content that the snapshot lacks. */
+                   (restore_limits_is_granted(run_nearest_live(x)) || privacy_is_lost(t->dir, privacy_nearest_place(x)));
 
     t->moved = found && !exposes && caller_may_move(x, from, t->name, &st) && pass_on_privacy(x, s, from, t->name) == 0 &&
                slot_fill(x, s, from, t->dir, t->name, t->path) == 0;

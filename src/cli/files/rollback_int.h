@@ -2,7 +2,7 @@
 /*
  * The private interface between the parts of a snapshot rollback (rollback.h). rollback.c walks the two trees and handles directories,
  * rollback_files.c handles all other files, and rollback_settings.c handles quotas, snapshot schedules and trash retention.
- * rollback_protection.c handles versioning and locks.
+ * rollback_protection.c handles versioning and locks, and rollback_privacy.c keeps private files private meanwhile.
  *
  * A rollback makes several passes over the tree in the snapshot (SAVED) and the live tree (LIVE). The first ones are plans, which change
  * nothing. The caller in the caller_ functions is the user who runs the command, and a scope is a quota that covers part of the tree.
@@ -22,7 +22,7 @@ enum {
     ENTRIES_CHANGED = 4, /* Its entries have changed, or would, which changes its modification time. */
     CREATED = 8, /* This pass has created it. */
     NOT_WRITE_ONCE = 16, /* Its files need not be checked for locks. */
-    RESTRICTED = 32, /* It has lost permissions until it gets those of the snapshot. */
+    HOLDS_PRESENT = 32, /* Something in or below it is not as in the snapshot, and may be private. */
 };
 
 #define NOTES_MAX 1000 /* of each kind, about files; every directory is named */
@@ -99,6 +99,19 @@ bool file_moved_away(const struct run *x, const char *name, const struct stat *i
 void files_report_kept(struct run *x);
 void files_forget_plan(struct run *x); /* Discards what a pass that changed nothing has assumed about the files. */
 void files_free(struct run *x);
+
+/* ---- rollback_privacy.c ---- */
+
+void privacy_survey(struct place *p, int fd); /* Call this for each live directory before anything changes. */
+const struct place *privacy_nearest_place(const struct run *x); /* like run_nearest_live() */
+/* Whether a move from one directory to another takes an entry out of a private directory. */
+bool privacy_is_lost(const struct place *from, const struct place *to);
+/* The walk has entered a directory, which from now on admits only the users whom it admits both now and in the snapshot. */
+void privacy_enter(struct run *x);
+/* Closes the directory @p in @parent to all but the caller, until it gets its attributes. Returns false if that is not possible. */
+bool privacy_close(const struct run *x, struct place *p, int parent, const struct stat *st);
+/* Whether the attributes of the snapshot would expose something that is still in or below the current directory. */
+bool privacy_holds_back(const struct run *x);
 
 /* ---- rollback_protection.c ---- */
 

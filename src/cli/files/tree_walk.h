@@ -24,7 +24,9 @@ struct place {
     const char *name;
     bool wanted;  /* The snapshot contains this very directory, possibly under another path. */
     bool counted; /* It was reported as changed. */
-    uint32_t withheld; /* the permissions that it must not gain, judged by its mode before a rollback restricted that */
+    bool is_private;   /* It kept some users out when the rollback began. */
+    bool restricted;   /* It has lost permissions until it gets those of the snapshot ... */
+    uint32_t withheld; /* ... and had not had these, which it must not gain. */
     struct quota_scope *quota; /* for the caller */
     UT_hash_handle hh;
 };

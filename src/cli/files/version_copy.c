@@ -179,12 +179,26 @@ static int copy_owner(int to, const struct stat *st, char step[VERSION_STEP_MAX]
     return r;
 }
 
+/* If @to has another group than @st, it gains only the permissions that did not depend on the group. */
+static struct restore_limits limits_for_other_group(const struct restore_limits *limits, const struct stat *st, int to)
+{
+    const mode_t common = st->st_mode & (st->st_mode >> 3) & S_IRWXO;
+    struct restore_limits stricter = *limits;
+    struct stat now = {0};
+
+    if (fstat(to, &now) < 0 || now.st_gid != st->st_gid)
+        stricter.object.withheld |= (S_IRWXG | S_IRWXO) & ~(now.st_mode | common << 3 | common);
+    return stricter;
+}
+
 int version_attrs_copy(int from, const struct stat *st, int to, const struct restore_limits *limits, char step[VERSION_STEP_MAX])
 {
     const struct timespec times[2] = {st->st_atim, st->st_mtim};
     char a[FD_PATH_MAX], b[FD_PATH_MAX];
-    int owner = copy_owner(to, st, step), r = xattrs_match(fd_path(from, a), fd_path(to, b), limits, true, step);
-    mode_t mode = st->st_mode & ~limits->object.withheld;
+    const int owner = copy_owner(to, st, step);
+    const struct restore_limits actual = owner < 0 ? limits_for_other_group(limits, st, to) : *limits;
+    int r = xattrs_match(fd_path(from, a), fd_path(to, b), &actual, true, step);
+    mode_t mode = st->st_mode & ~actual.object.withheld;
     struct stat now;
     bool has_mode = fstat(to, &now) == 0 && now.st_mode == mode; /* A needless chmod could drop the setgid bit. */
 
