@@ -3,7 +3,7 @@
  * Keeps a version as private as its directories made it (PROTOCOL 20.7). A noncurrent version is in no directory, and by the time it
  * returns, those on its path may have been deleted and created again with other permissions.
  *
- * The *barrier* of a path is a hash of the directories on it that admit fewer users than the top of the bucket does.
+ * The *barrier* of a path is a hash of the top of the bucket, unless that admits everybody, and of the directories on it that admit fewer.
  */
 #include "meta/fsm/standing.h"
 #include "meta/versions/version_rows.h"
@@ -11,25 +11,19 @@
 #define BARRIER_NONE 1 /* 0 means that the version lost its name below LEVEL_POSIX. */
 #define ADMITS ((uint32_t)(S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH))
 
-/* The mode of the top does not show whom its ACL admits. One that admits nobody may be closed only for the duration of a rollback. */
-static uint32_t top_admits(struct fsm *f, const struct inode *root)
+static bool acl_get(struct fsm *f, const struct inode *dir, struct kv_value *out)
 {
-    struct kv_value acl = {0};
-    const bool has_acl = root->xattrs && row_get(f, key_xattr(root->ino, wire_str_of(ACL_ACCESS)), &acl) == 0;
-
-    kv_value_free(&acl);
-    return has_acl || !(root->mode & ADMITS) ? ADMITS : root->mode & ADMITS;
+    return dir->xattrs && row_get(f, key_xattr(dir->ino, wire_str_of(ACL_ACCESS)), out) == 0;
 }
 
-static uint64_t barrier_add(struct fsm *f, uint64_t barrier, const struct inode *root, const struct inode *dir)
+/* @top is the top of the bucket, or NULL if its mode does not show whom it admits. */
+static uint64_t barrier_add(struct fsm *f, uint64_t barrier, const struct inode *top, const struct inode *dir)
 {
     const uint32_t words[] = {htole32(dir->mode & ADMITS), htole32(dir->uid), htole32(dir->gid)};
-    const bool is_as_open = (dir->mode & ADMITS) == ADMITS || (dir->gid == root->gid && !(top_admits(f, root) & ~dir->mode));
+    const bool is_as_open = (dir->mode & ADMITS) == ADMITS || (top && !(top->mode & ~dir->mode & ADMITS) && dir->gid == top->gid);
     struct kv_value acl = {0};
 
-    if (dir->xattrs)
-        (void)row_get(f, key_xattr(dir->ino, wire_str_of(ACL_ACCESS)), &acl);
-    if (acl.len || !is_as_open)
+    if (acl_get(f, dir, &acl) || !is_as_open)
         barrier = XXH3_64bits_withSeed(acl.data, acl.len, XXH3_64bits_withSeed(words, sizeof(words), barrier)) | 2;
     kv_value_free(&acl);
     return barrier;
@@ -38,10 +32,13 @@ static uint64_t barrier_add(struct fsm *f, uint64_t barrier, const struct inode 
 /* The length of a key limits the depth. @out_newest is the time at which the youngest directory below @root was created. */
 static uint64_t barrier_of(struct fsm *f, const struct inode *root, const struct inode *dir, uint64_t *out_newest)
 {
-    uint64_t barrier = BARRIER_NONE;
+    struct kv_value acl = {0};
+    const struct inode *top = acl_get(f, root, &acl) ? NULL : root;
+    uint64_t barrier = barrier_add(f, BARRIER_NONE, NULL, root);
 
+    kv_value_free(&acl);
     for (*out_newest = 0; dir && dir != root; dir = dir_above(f, dir, ANCESTRY_LINKED)) {
-        barrier = barrier_add(f, barrier, root, dir);
+        barrier = barrier_add(f, barrier, top, dir);
         *out_newest = MAX(*out_newest, dir->btime);
     }
     return barrier;
