@@ -572,8 +572,8 @@ static void reply_absence(void *arg, int status, const struct tc_entry *entry)
 {
     const struct attr *a = status < 0 ? NULL : &entry->attr;
     char text[XATTR_S3_ABSENCE_SIZE];
-    const int n = a ? snprintf(text, sizeof text, "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64, a->absent_from, a->absent_to,
-                               a->btime, a->named, a->entered)
+    const int n = a ? snprintf(text, sizeof text, "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64, a->absent_from,
+                               a->absent_to, a->btime, a->named, a->entered, a->lost_from)
                     : 0;
 
     reply_xattr(arg, status, text, (size_t)n);

@@ -12,8 +12,9 @@
 #define XATTR_S3_BUCKET_ACL S3_SETTING_PREFIX "acl"
 #define S3_ALIAS_PREFIX "system.tercet.s3." /* Every user of a mount can read the ACL and the seals by these unlisted names. */
 #define XATTR_S3_BUCKET_ACL_ALIAS S3_ALIAS_PREFIX "acl"
-#define XATTR_S3_ABSENCE S3_ALIAS_PREFIX "absence" /* A mount answers with "ABSENT_FROM ABSENT_TO BTIME NAMED ENTERED" (struct attr). */
-#define XATTR_S3_ABSENCE_SIZE 112
+/* A mount answers with "ABSENT_FROM ABSENT_TO BTIME NAMED ENTERED LOST_FROM" (struct attr). */
+#define XATTR_S3_ABSENCE S3_ALIAS_PREFIX "absence"
+#define XATTR_S3_ABSENCE_SIZE 128
 #define XATTR_S3_RECORD "user.tercet.s3"
 #define XATTR_S3_PRIVATE XATTR_S3_RECORD ".private"
 #define S3_WITHHELD "withheld " /* and a time, in the field "acl" of a record */

@@ -130,7 +130,7 @@ static size_t key_position(const struct rewind *w, const char *name)
 
 static void departures_check(struct rewind *w, const char *prefix, const struct absence *times)
 {
-    if (times->entered > w->when && times->btime <= w->when)
+    if (times->lost_from <= w->when && w->when < times->entered)
         problem(w, FAIL_INCOMPLETE, prefix, "a file of which the bucket has no version has since left it, and may have been there then");
 }
 
@@ -166,7 +166,7 @@ static void trash_search(struct rewind *w, const char *dir, const struct trash_e
 
             if (r)
                 failed(w, key, "cannot list the deleted directory", r);
-            departures_check(w, key, &(struct absence){.btime = e->btime, .entered = e->entered});
+            departures_check(w, key, &(struct absence){.lost_from = e->lost_from, .entered = e->entered});
             trash_search(w, key, &inside);
             trash_entries_free(&inside);
         } else if (!S_ISDIR(e->mode) && existed && starts_with(key, w->tree->prefix)) {

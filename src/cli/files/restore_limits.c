@@ -151,7 +151,8 @@ int absence_read(const char *path, struct absence *out)
     out->to = strtoull(end, &end, 10);
     out->btime = strtoull(end, &end, 10);
     out->named = strtoull(end, &end, 10);
-    out->entered = strtoull(end, NULL, 10);
+    out->entered = strtoull(end, &end, 10);
+    out->lost_from = strtoull(end, NULL, 10);
     return 0;
 }
 

@@ -49,6 +49,6 @@ const char *restore_limits_note(const struct restore_limits *l, int saved, const
 
 /* The times of XATTR_S3_ABSENCE. All are 0 on a mount of release 0.4.0. */
 struct absence {
-    uint64_t from, to, btime, named, entered;
+    uint64_t from, to, btime, named, entered, lost_from;
 };
 TC_MUST_CHECK int absence_read(const char *path, struct absence *out);

@@ -272,7 +272,8 @@ enum data_state { DATA_CLEAN = 0, DATA_SETTLED = 1, DATA_UNCLEAN = 2, DATA_UNSIZ
     F(u64, retain_until, 31, false)                                                            \
     F(u64, absent_from, 32, false) /* It was deleted or noncurrent between these two times, and then restored; LEVEL_POSIX */ \
     F(u64, absent_to, 33, false)                                                               \
-    F(u64, entered, 34, false)     /* when a file came into its bucket without a row, or such a file left a directory (20.6) */
+    F(u64, entered, 34, false)     /* when a file came into its bucket without a row, or such a file left a directory (20.6) */ \
+    F(u64, lost_from, 35, false)   /* of a directory: since when the files that have left it may have been in it */
 WIRE_DECLARE(attr, ATTR)
 
 /* Of a file, these describe its lock. Of a directory, the first two give the mode of its default retention (PROTOCOL 21). */
@@ -1139,7 +1140,8 @@ WIRE_DECLARE(trash_list_req, TRASH_LIST_REQ)
     S(deleter, deleter, 20, false)                                                             \
     F(u32, gid, 21, false)                                                                     \
     F(u64, acl_hash, 22, false)     /* of a directory: XXH3 of its access ACL, or 0 */          \
-    F(u64, entered, 23, false)      /* of a directory: as in struct attr */
+    F(u64, entered, 23, false)      /* of a directory: as in struct attr */                    \
+    F(u64, lost_from, 24, false)
 WIRE_DECLARE(trash_item, TRASH_ITEM)
 #define TRASH_LIST_RES(F, S, L)                                                                \
     L(trash_item, items, 1, false)                                                             \

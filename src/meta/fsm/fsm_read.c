@@ -51,6 +51,7 @@ void attr_fill(struct fsm *f, uint64_t session, const struct inode *in, struct w
         .absent_from = in->absent_from,
         .absent_to = in->absent_to,
         .entered = in->entered,
+        .lost_from = in->lost_from,
         .data_state = dead                            ? DATA_UNSIZED
                       : in->unclean_from              ? DATA_UNCLEAN
                       : salvage_confirms_clean(f, in) ? DATA_CLEAN

@@ -100,7 +100,7 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
         keep = 0;
     if ((!keep || is_scratch(f, in, how)) && !holds && !how->min_keep) {
         f->trash_blocks += trash_blocks(in); /* Another of its names may be in the trash. */
-        if (!how->superseded && !is_unfinished && !is_scratch(f, in, how))
+        if (!how->superseded && !is_unfinished && !(is_scratch(f, in, how) && in->mtime == in->btime))
             versions_note_unkept(f, dir, in);
         return;
     }

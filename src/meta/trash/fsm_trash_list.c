@@ -368,7 +368,7 @@ static void add(struct looking *l, const struct fsm_trash *t, struct wire_str pa
                               .btime = in->btime, .has_deleter = t->has_deleter, .deleter.uid = t->deleter.uid,
                               .superseded = t->superseded, .version_time = t->version_time, .hot_journal = t->hot_journal,
                               .gid = in->gid, .acl_hash = S_ISDIR(in->mode) ? acl_hash_of(l->f, in) : 0,
-                              .entered = S_ISDIR(in->mode) ? in->entered : 0};
+                              .entered = S_ISDIR(in->mode) ? in->entered : 0, .lost_from = in->lost_from};
     if (!t->superseded && protected_root(l->f, fsm_inode_get(l->f, t->dir))) /* Elsewhere, a later hard link may have set `named`. */
         it->version_time = in->nlink || in->has_lease ? t->removed : in->named; /* It may have changed without a trace. */
     if (t->deleter.user.n)

@@ -69,6 +69,7 @@ static struct inode *dir_again(struct fsm *f, const struct inode *old, uint64_t 
 
     in->parent = parent;
     in->entered = old->entered;
+    in->lost_from = old->lost_from;
     in->last_trashed = old->last_trashed;
     if (old->trash.first)
         in->mtime = old->trash.mtime;
@@ -511,7 +512,8 @@ static int restore_step(struct fsm *f, struct restore *r)
     if (S_ISDIR(r->in->mode))
         trash_mark_drop(f, r->in->ino);
     trash_unlist(f, r->from, &r->t);
-    if (r->from != r->to)
+    if (r->from != r->to ||
+        (S_ISDIR(r->in->mode) && slice_cmp(slice_of(r->t.name.p, r->t.name.n), slice_of(r->req->name.p, r->req->name.n)) != 0))
         versions_note_untrashed(f, r->from, &r->t, r->in);
     name_put(f, r->to, r->slot.cookie, r->req->name, r->in);
     quota_restored(f, r->in, r->to, r->to);

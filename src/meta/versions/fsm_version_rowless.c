@@ -3,7 +3,6 @@
  * Records what happens to the files and keys of a versioned directory that have no rows (PROTOCOL 20.6). They leave no history, but a
  * restore to a time has to know when it cannot vouch for one.
  */
-#include "meta/fsm/standing.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/version_rows.h"
 #include "namespace/trash_rule.h"
@@ -17,13 +16,35 @@ static struct inode *versioned_root(struct fsm *f, const struct inode *dir)
     return root && root->versioning ? root : NULL;
 }
 
-/* A file without a row leaves nothing at its old key, so its directory records until when it has had one that is now untraceable. */
-static void note_departure(struct fsm *f, struct inode *dir, uint64_t time)
+/* Since when the file @in may have been in its bucket. Of a directory, the same for the files that it has recorded, or 0. */
+static uint64_t present_since(const struct fsm *f, const struct inode *in)
 {
-    if (time <= dir->entered)
-        return;
-    dir->entered = time;
+    const uint64_t time = MAX(in->btime, in->entered);
+
+    return S_ISDIR(in->mode) ? in->lost_from : time && !time_is_void(f, time) ? time : 1;
+}
+
+static bool lost_from_lower(struct inode *dir, uint64_t from)
+{
+    if (!from || (dir->lost_from && dir->lost_from <= from))
+        return false;
+    dir->lost_from = from;
+    return true;
+}
+
+/*
+ * A file without a row leaves nothing at its old key, so its directory records between which times it has had one that is now untraceable.
+ * Several such intervals are merged. Returns whether the record has changed.
+ */
+static bool note_departure(struct fsm *f, struct inode *dir, uint64_t from, uint64_t until)
+{
+    const bool is_earlier = until && lost_from_lower(dir, from);
+
+    if (!is_earlier && until <= dir->entered)
+        return false;
+    dir->entered = MAX(dir->entered, until);
     inode_touch(f, dir);
+    return true;
 }
 
 static void note_move(struct fsm *f, struct inode *in, struct inode *from, const struct inode *dir, bool was_version)
@@ -31,7 +52,7 @@ static void note_move(struct fsm *f, struct inode *in, struct inode *from, const
     const struct inode *left = versioned_root(f, from), *root = versioned_root(f, dir);
 
     if (left && !was_version)
-        note_departure(f, from, f->now);
+        (void)note_departure(f, from, present_since(f, in), f->now);
     if (left && left != root && !was_version)
         in->entered = ENTERED_BEFORE;
     else if (root && left != root && in->entered != ENTERED_BEFORE)
@@ -55,7 +76,7 @@ void versions_note_name(struct fsm *f, struct inode *in, struct inode *from, con
 void versions_note_deletion(struct fsm *f, struct inode *in, struct inode *dir)
 {
     if (S_ISDIR(in->mode))
-        note_departure(f, dir, in->entered);
+        (void)note_departure(f, dir, in->lost_from, in->entered);
     else if (in->nlink == 1 && !in->version && fsm_level(f) >= LEVEL_POSIX && versioned_root(f, dir))
         in->named = MAX(in->named, in->ctime);
 }
@@ -69,23 +90,17 @@ void versions_note_truncation(struct fsm *f, struct inode *old, const struct ino
 void versions_note_unkept(struct fsm *f, struct inode *dir, const struct inode *in)
 {
     if (!S_ISDIR(in->mode) && fsm_level(f) >= LEVEL_POSIX && versioned_root(f, dir))
-        note_departure(f, dir, f->now);
+        (void)note_departure(f, dir, present_since(f, in), f->now);
 }
 
-/*
- * The row's own content is a deleted file like any other. Only the row knew of the versions that were deleted before it. The directories on
- * the key's path may be younger than those, so the record goes up to the first that is not.
- */
-void versions_note_last_row(struct fsm *f, const struct version_key *k, struct inode *dir, const struct version_row *row)
+/* The row's own content is a deleted file like any other, but only the row knew of the versions that were deleted before it. */
+void versions_note_last_row(struct fsm *f, struct inode *dir, const struct version_row *row)
 {
     const bool has_gap = row->gap_from && row->gap_from < row->time;
-    const uint64_t from = has_gap ? row->gap_from : row->time, until = MAX(has_gap ? row->time : 0, row->hole_to);
+    const uint64_t from = has_gap ? row->gap_from : MAX(row->time, UINT64_C(1)), until = MAX(has_gap ? row->time : 0, row->hole_to);
 
-    while (dir && until && fsm_level(f) >= LEVEL_POSIX) {
-        note_departure(f, dir, until);
+    if (fsm_level(f) >= LEVEL_POSIX && note_departure(f, dir, from, until))
         effect_add(f, FSM_LINKS_CHANGED, dir->ino, 0);
-        dir = dir != k->root && dir->btime > from ? dir_above(f, dir, ANCESTRY_LINKED) : NULL;
-    }
 }
 
 /* Until when the trash entry @t, whose inode is @in, was or contained a file without a row. */
@@ -96,8 +111,10 @@ static uint64_t rowless_until(const struct fsm_trash *t, const struct inode *in)
 
 void versions_note_trashed(struct fsm *f, struct inode *dir, const struct fsm_trash *t, const struct inode *in)
 {
-    if (fsm_level(f) >= LEVEL_POSIX && rowless_until(t, in) > dir->last_trashed && versioned_root(f, dir))
-        dir->last_trashed = rowless_until(t, in);
+    if (fsm_level(f) < LEVEL_POSIX || !rowless_until(t, in) || !versioned_root(f, dir))
+        return;
+    dir->last_trashed = MAX(dir->last_trashed, rowless_until(t, in));
+    (void)lost_from_lower(dir, present_since(f, in));
 }
 
 /* A deleted directory was in a bucket if it has noted such a file. Its trash item then shows the record. */
@@ -105,10 +122,9 @@ void versions_note_untrashed(struct fsm *f, struct inode *dir, const struct fsm_
 {
     const uint64_t time = rowless_until(t, in);
 
-    if (fsm_level(f) < LEVEL_POSIX || time <= dir->entered || (dir->nlink ? !versioned_root(f, dir) : !dir->last_trashed))
+    if (fsm_level(f) < LEVEL_POSIX || !time || (dir->nlink ? !versioned_root(f, dir) : !dir->last_trashed))
         return;
-    note_departure(f, dir, time);
-    if (dir->nlink)
+    if (note_departure(f, dir, present_since(f, in), time) && dir->nlink)
         effect_add(f, FSM_LINKS_CHANGED, dir->ino, 0);
 }
 

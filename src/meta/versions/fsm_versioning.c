@@ -394,7 +394,7 @@ static int drop(struct fsm *f, struct target *t, struct versioning_res *res)
         version_adopt(f, &t->key, t->file);
     version_discard(f, t, &v);
     if (!v.row.older && !v.row.newer)
-        versions_note_last_row(f, &t->key, t->dir, &v.row);
+        versions_note_last_row(f, t->dir, &v.row);
     *res = (struct versioning_res){.id = t->req->id, .marker = !v.in};
     if (uncovered && !adopts)
         res->closed = version_return(f, t, &below);

@@ -85,8 +85,8 @@ static inline struct fsm_below version_weight(const struct inode *in)
 void version_adopt(struct fsm *f, const struct version_key *k, struct inode *in);
 
 /* ---- fsm_version_rowless.c ---- */
-/* Call this when the key @k has lost its last @row. @dir is the deepest directory of its path that exists. */
-void versions_note_last_row(struct fsm *f, const struct version_key *k, struct inode *dir, const struct version_row *row);
+/* Call this when a key has lost its last @row. @dir is the deepest directory of its path that exists. */
+void versions_note_last_row(struct fsm *f, struct inode *dir, const struct version_row *row);
 
 /* ---- fsm_version_barrier.c ---- */
 /* The barrier of a version's copy, which must also respect that of the @later version that was deleted last. That may be 0. */

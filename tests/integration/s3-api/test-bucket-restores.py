@@ -18,6 +18,7 @@ from s3_versions import list_versions, mark_deleted, on_version, set_versioning,
 
 suite.declare('ram')
 
+GUEST = {'user': 2000, 'group': 2000, 'extra_groups': []}
 MODE = 'x-amz-object-lock-mode'
 DEFAULT = ('<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention><Mode>GOVERNANCE</Mode>'
            '<Days>30</Days></DefaultRetention></Rule></ObjectLockConfiguration>')
@@ -270,6 +271,10 @@ def replaced_directories(s):
     print('ok: no restore puts a private file into a more open directory')
 
 
+def guest_reads(path):
+    return subprocess.run(['cat', path], **GUEST, capture_output=True, check=False).returncode == 0
+
+
 def access_set(path, uid, gid, bits, guest=None):
     """The user @guest is admitted by an ACL."""
     entries = [(1, 7, -1), *([(2, 5, guest), (16, 5, -1)] if guest else []), (4, 5, -1), (32, 0, -1)]
@@ -286,10 +291,8 @@ def changed_audiences(s):
     cases = {'group': {'/sub': ((0, 2000, 0o750), (0, 1000, 0o750))}, 'owner': {'/sub': ((2000, 0, 0o700), (1000, 0, 0o700))},
              'acl': {'/sub': ((0, 0, 0o750, 2000), (0, 0, 0o750))}, 'mode': {'/sub': ((0, 0, 0o705), (0, 0, 0o750))},
              'top': {'': ((0, 2000, 0o750), (0, 0, 0o755)), '/sub': (opened, closed)},
+             'only-top': {'': (opened, closed)}, 'with-top': {path: (opened, (0, 0, 0o750)) for path in ('', '/sub')},
              'top-acl': {'': ((0, 0, 0o750, 2000),) * 2, '/sub': (opened, (0, 0, 0o750))}}
-
-    def guest_reads(path):
-        return subprocess.run(['cat', path], user=2000, group=2000, extra_groups=[], capture_output=True, check=False).returncode == 0
 
     for name, directories in cases.items():
         d = s.bucket('audience-' + name)
@@ -314,6 +317,39 @@ def changed_audiences(s):
     tercet('snapshot', 'restore', d, 'before')
     assert (mode(d + '/sub'), os.stat(d + '/sub').st_uid) == (0o711, 1000) and s.is_public('/published/sub/file')
     print('ok: a version stays private when a rollback gives its directory to other users')
+
+
+@suite.case
+def unfinished_rollbacks(s):
+    """What waits to be moved, replaced or deleted stays private, even if that never happens."""
+    os.chmod(s.c.dir, 0o755)
+
+    def prepared(name, before, after):
+        os.mkdir(d := f'{s.root}/{name}')
+        subprocess.run(['sh', '-ec', f'{before}; mkdir .snapshots/saved; {after}'], cwd=d, check=True)
+        return d
+
+    delay = 'for i in $(seq 100); do echo >%s/$i; done'
+    for name, before, after, path in (
+            ('moved', 'mkdir -m700 z; mkdir a', f'mv a z/; {delay % "z/a"}; echo secret >z/a/f', 'a/f'),
+            ('waiting', 'mkdir a m; mkdir -m700 z; echo secret >z/f', f'chmod 700 a; mv z/f a/; {delay % "m"}', 'a/f'),
+            ('exchanged', 'mkdir -m700 a; mkdir m z; echo >a/f; echo secret >a/g', f'mv a/f z/f; mv a/g a/f; {delay % "m"}', 'z/f')):
+        d = prepared(name, before, after)
+        with subprocess.Popen(['sh', '-c', 'while :; do grep -s secret "$0"; done', f'{d}/{path}'], **GUEST, stdout=subprocess.PIPE) as spy:
+            try:
+                tercet('snapshot', 'restore', d, 'saved', status=0)
+            finally:
+                spy.kill()
+            assert not spy.stdout.read(), name
+        assert tree(d) == tree(d + '/.snapshots/saved') and mode(d + '/a') == mode(d + '/.snapshots/saved/a'), name
+
+    for name, before, after in (
+            ('leftover', 'mkdir a; chown -R 1000:1000 .', 'chmod 700 a; echo secret >a/f; chown 1001 a/f'),
+            ('regrouped', 'mkdir -m750 a; echo secret >a/f; chown -R 1000:1000 .; chgrp 3000 a', 'chmod 700 a; chgrp 2000 a; rm a/f')):
+        d = prepared(name, before, after)
+        result = tercet_as(1000, 'snapshot', 'restore', d, 'saved', capture_output=True)
+        assert result.returncode == 1 and read(d + '/a/f') == 'secret\n' and not guest_reads(d + '/a/f'), (name, result)
+    print('ok: a rollback exposes nothing that it has not finished with')
 
 
 @suite.case
@@ -528,7 +564,6 @@ def erased_keys(s):
 
     result = json.loads(tercet('versions', d, '--json', '--restore=' + when, status=1).splitlines()[-1])
     reported = {os.path.relpath(p['path'], d) for p in result['problems']}
-    reported.discard('.')       # An upload can be dated just before the directory that was created for it.
     assert reported == {'oldest-first', 'newest-first', 'replaced', 'no-trash', 'pruned', 'mount', 'hole/key'}, result
     assert read(d + '/hole/key') == 'new'
     tercet('versions', d, '--restore=' + moment(), status=0)
@@ -538,18 +573,18 @@ def erased_keys(s):
 @suite.case
 def deleted_directories(s):
     """What a directory has lost is still reported after it was deleted, created again or restored, and nothing else is."""
-    top = {name: s.bucket(name) for name in ('recreated', 'returns', 'taken', 'unfinished', 'intact')}
+    top = {name: s.bucket(name) for name in ('recreated', 'returns', 'taken', 'renamed', 'unfinished', 'intact')}
     for name in 'recreated', 'returns':
         upload(s.s3, f'/{name}/a/lost', b'old')
         upload(s.s3, f'/{name}/a/kept', b'old')
-    for name in 'taken', 'unfinished':
+    for name in 'taken', 'renamed', 'unfinished':
         os.mkdir(top[name] + '/a')
         write(top[name] + '/a/lost', 'old')
     expired = upload(s.s3, '/intact/a/b/key', b'older')
     upload(s.s3, '/intact/a/b/key', b'old')
     when = moment()
 
-    for name in 'recreated', 'returns', 'taken':
+    for name in 'recreated', 'returns', 'taken', 'renamed':
         shutil.rmtree(top[name] + '/a')
     upload(s.s3, '/recreated/a/kept', b'new')
     for name in 'recreated', 'returns':
@@ -557,15 +592,19 @@ def deleted_directories(s):
             s.drop(f'/{name}/a/lost', row.id)
     tercet('trash', 'empty', top['returns'], trash_id(top['returns']))
     tercet('trash', 'restore', top['taken'] + '/a/lost', '--to=' + s.root + '/taken-out')
+    tercet('trash', 'restore', top['renamed'] + '/a', '--to=' + top['renamed'] + '/b')
     temporary = top['unfinished'] + '/a/.tercet-restore-0123456789abcdef'
     os.rename(top['unfinished'] + '/a/lost', temporary)
     os.unlink(temporary)
     s.drop('/intact/a/b/key', expired)
+    for name in '/later', '/a/b/later':
+        write(top['intact'] + name, 'new')
+        os.unlink(top['intact'] + name)
     mark_deleted(s.s3, '/intact/a/b/key')
     for name in 'recreated', 'intact':
         tercet('trash', 'empty', top[name])
 
-    for path in top['recreated'], top['returns'] + '/a/', top['returns'] + '/a/', top['taken'], top['unfinished']:
+    for path in top['recreated'], top['returns'] + '/a/', top['returns'] + '/a/', top['taken'], top['renamed'], top['unfinished']:
         refused('has since left it', 'versions', path, '--restore=' + when)
     tercet('versions', top['intact'], '--restore=' + when, status=0)
     assert tree(top['intact']) == {'a/b/key': 'old'}
@@ -607,8 +646,8 @@ def main():
         c.start()
         site = Site(c)
         for step in suite.chosen(deleted_versions, every_way_in, refused_deletions, private_directories, replaced_directories,
-                                 changed_audiences, whole_tree, doubtful_history, files_without_rows, erased_keys, deleted_directories,
-                                 settings_return):
+                                 changed_audiences, unfinished_rollbacks, whole_tree, doubtful_history, files_without_rows, erased_keys,
+                                 deleted_directories, settings_return):
             step(site)
 
 
