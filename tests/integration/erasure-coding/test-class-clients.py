@@ -42,8 +42,9 @@ def observe(c, top):
 
 
 def mirror_run(c):
-    """The result follows the notes, such as that the copy of a locked file has no lock."""
-    return json.loads(c.must('mirror', 'run', 'copy', '--json').splitlines()[-1])
+    """The output also has notes, such as that the copy of a locked file has no lock."""
+    lines = c.must('mirror', 'run', 'copy', '--json').splitlines()
+    return json.loads(''.join(line for line in lines if not line.startswith('tercet mirror: ')))
 
 
 def features_stay(c, mount):
