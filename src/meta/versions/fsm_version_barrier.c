@@ -20,7 +20,8 @@ static bool acl_get(struct fsm *f, const struct inode *dir, struct kv_value *out
 static uint64_t barrier_add(struct fsm *f, uint64_t barrier, const struct inode *top, const struct inode *dir)
 {
     const uint32_t words[] = {htole32(dir->mode & ADMITS), htole32(dir->uid), htole32(dir->gid)};
-    const bool is_as_open = (dir->mode & ADMITS) == ADMITS || (top && !(top->mode & ~dir->mode & ADMITS) && dir->gid == top->gid);
+    const bool is_like_top = top && !(top->mode & ~dir->mode & ADMITS) && dir->gid == top->gid && (dir->uid == top->uid || top->uid == 0);
+    const bool is_as_open = (dir->mode & ADMITS) == ADMITS || is_like_top;
     struct kv_value acl = {0};
 
     if (acl_get(f, dir, &acl) || !is_as_open)
