@@ -27,14 +27,14 @@ static bool access_read(const char *path, struct dir_access *out, uint64_t *out_
     return true;
 }
 
-static bool admits_all(const struct dir_access *dir)
+bool dir_access_is_open(const struct dir_access *dir)
 {
     return (dir->mode & ADMITS) == ADMITS && !dir->acl_hash;
 }
 
-static bool admits_more(const struct dir_access *was, const struct dir_access *is)
+bool dir_access_exceeds(const struct dir_access *was, const struct dir_access *is)
 {
-    if (admits_all(was))
+    if (dir_access_is_open(was))
         return false;
     if ((is->mode & ~was->mode & ADMITS) || (is->uid != was->uid && is->uid != 0 && is->uid != geteuid()))
         return true;
@@ -45,7 +45,7 @@ bool dir_admits_more(const struct dir_access *was, const char *live)
 {
     struct dir_access is;
 
-    return !access_read(live, &is, &(uint64_t){0}) || admits_more(was, &is);
+    return !access_read(live, &is, &(uint64_t){0}) || dir_access_exceeds(was, &is);
 }
 
 bool dir_replaces_more_private(const char *saved, const char *live)
@@ -53,7 +53,7 @@ bool dir_replaces_more_private(const char *saved, const char *live)
     struct dir_access was, is;
     uint64_t old, ino;
 
-    return !access_read(saved, &was, &old) || !access_read(live, &is, &ino) || (old != ino && admits_more(&was, &is));
+    return !access_read(saved, &was, &old) || !access_read(live, &is, &ino) || (old != ino && dir_access_exceeds(&was, &is));
 }
 
 bool dir_would_open(const char *live, const char *saved)
@@ -63,11 +63,11 @@ bool dir_would_open(const char *live, const char *saved)
     return !access_read(live, &is, &(uint64_t){0}) || dir_admits_more(&is, saved);
 }
 
-bool dir_is_private(const char *path)
+struct dir_access dir_access_of(const char *path)
 {
     struct dir_access is;
 
-    return !access_read(path, &is, &(uint64_t){0}) || !admits_all(&is);
+    return access_read(path, &is, &(uint64_t){0}) ? is : (struct dir_access){.mode = S_IFDIR};
 }
 
 /* One directory cannot have two owners, groups or ACLs, so where those differ, it admits only the caller. */
@@ -81,9 +81,9 @@ bool dir_narrow(const char *saved, const char *live, struct dir_access *out)
         return false;
     *out = is;
     out->mode &= was.mode | ~others;
-    if (admits_more(&was, out) || (is.acl_hash && (is.mode & S_IRWXG) && !(out->mode & S_IRWXG))) /* An empty mask disables an ACL. */
-        out->mode &= ~others;
-    if (admits_more(&was, out))
+    if (dir_access_exceeds(&was, out) || (is.acl_hash && (is.mode & S_IRWXG) && !(out->mode & S_IRWXG)))
+        out->mode &= ~others; /* The second case is there because an empty mask disables an ACL. */
+    if (dir_access_exceeds(&was, out))
         out->uid = geteuid();
     return out->mode != is.mode || out->uid != is.uid;
 }

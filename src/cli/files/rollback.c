@@ -246,13 +246,15 @@ static bool dir_move_back(struct run *x, struct place *p, const char *name)
 {
     struct stat st;
     int from = p->parent ? walk_open_place(&x->walk, p->parent, &st) : -1;
+    const bool found = from >= 0 && fstatat(from, p->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_ino == p->ino;
 
-    p->wanted = from >= 0 && fstatat(from, p->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_ino == p->ino &&
-                caller_may_move(x, from, p->name, &st) && !restore_limits_is_granted(run_nearest_live(x)) &&
+    p->wanted = found && caller_may_move(x, from, p->name, &st) && !restore_limits_is_granted(run_nearest_live(x)) &&
                 (!privacy_is_lost(p->parent, privacy_nearest_place(x)) || privacy_close(x, p, from, &st)) &&
                 (!is_real(x) || renameat2(from, p->name, here(x, LIVE), name, RENAME_NOREPLACE) == 0);
     if (p->wanted)
         settings_moved(x, from);
+    else if (found)
+        privacy_reopen(p, from, &st);
     close_fd(&from);
     x->unfinished = true;
     x->steps++;

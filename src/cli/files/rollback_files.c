@@ -5,8 +5,8 @@
  * There is one exception: if a quota has no room for both and they are not both regular files, the old one is deleted first.
  *
  * A file that was renamed since the snapshot is called a stray here. It is moved back, which needs no space and works for other users'
- * files too, and it is not deleted until its name in the snapshot has been restored. Users other than root neither delete nor replace a
- * file that they could not create again, because they could not undo that.
+ * files too, and it is not deleted until its name in the snapshot has been restored, unless a quota may require that. Users other than
+ * root neither delete nor replace a file that they could not create again, because they could not undo that.
  */
 #include "cli/files/rollback_int.h"
 
@@ -35,6 +35,7 @@ struct tracked {
     const struct place *dir; /* The first live name that was found to be in the way. */
     const char *name, *path;
     bool restored, moved; /* It is back under a name of the snapshot; by a rename. */
+    bool may_go;          /* It cannot be moved back, and its replacement may need its quota. */
     bool kept;            /* This pass has found it in the way, and could not delete it yet. */
     /* A hard link cannot lead into a quota, so the file is restored first under its name with this many quotas above it. */
     unsigned home_depth;
@@ -140,7 +141,7 @@ static struct tracked *in_the_way(struct run *x, const char *name, const struct 
         return NULL; /* A locked version can be deleted, but not renamed. */
     if (!t->name)
         locate(x, t, walk_here(&x->walk)->place, name, NULL);
-    return t->missing && !t->restored && is_at(x, t, name) ? t : NULL;
+    return t->missing && !t->restored && !t->may_go && is_at(x, t, name) ? t : NULL;
 }
 
 static void keep_stray(struct run *x, struct tracked *t)
@@ -338,7 +339,7 @@ static int slot_fill_in_two_steps(struct run *x, struct slot *s, int from_dir, c
 /* Renames @from_name in @from_dir, which is the place @from, to the slot. A stray that is in the slot gets the other name. */
 static int slot_fill(struct run *x, struct slot *s, int from_dir, const struct place *from, const char *from_name, const char *from_path)
 {
-    if (is_real(x) && s->stray && privacy_is_lost(walk_here(&x->walk)->place, from))
+    if (is_real(x) && s->stray && from != walk_here(&x->walk)->place && privacy_is_lost(walk_here(&x->walk)->place, NULL))
         return slot_fill_in_two_steps(x, s, from_dir, from_name);
     if (is_real(x) && renameat2(from_dir, from_name, here(x, LIVE), s->name, s->stray ? RENAME_EXCHANGE : 0) < 0)
         return errno == EINVAL && s->stray ? slot_fill_in_two_steps(x, s, from_dir, from_name) : -errno;
@@ -397,6 +398,7 @@ static bool move_back(struct run *x, struct slot *s, struct tracked *t)
     bool exposes = found && !same && /* It has content that the snapshot lacks. */
                    (restore_limits_is_granted(run_nearest_live(x)) || privacy_is_lost(t->dir, privacy_nearest_place(x)));
 
+    t->may_go = t->may_go || (exposes && x->quotas && may_recreate(x, &st) && may_recreate(x, s->was));
     t->moved = found && !exposes && caller_may_move(x, from, t->name, &st) && pass_on_privacy(x, s, from, t->name) == 0 &&
                slot_fill(x, s, from, t->dir, t->name, t->path) == 0;
     if (t->moved)

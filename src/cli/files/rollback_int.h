@@ -104,12 +104,13 @@ void files_free(struct run *x);
 
 void privacy_survey(struct place *p, int fd); /* Call this for each live directory before anything changes. */
 const struct place *privacy_nearest_place(const struct run *x); /* like run_nearest_live() */
-/* Whether a move from one directory to another takes an entry out of a private directory. */
+/* Whether a move from one directory to another could open an entry to more users. The rollback must not have left @to. */
 bool privacy_is_lost(const struct place *from, const struct place *to);
 /* The walk has entered a directory, which from now on admits only the users whom it admits both now and in the snapshot. */
 void privacy_enter(struct run *x);
 /* Closes the directory @p in @parent to all but the caller, until it gets its attributes. Returns false if that is not possible. */
 bool privacy_close(const struct run *x, struct place *p, int parent, const struct stat *st);
+void privacy_reopen(struct place *p, int parent, const struct stat *st); /* Undoes that, because the directory stays where it is. */
 /* Whether the attributes of the snapshot would expose something that is still in or below the current directory. */
 bool privacy_holds_back(const struct run *x);
 

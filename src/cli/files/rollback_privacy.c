@@ -16,7 +16,12 @@ void privacy_survey(struct place *p, int fd)
 {
     char path[FD_PATH_MAX];
 
-    p->is_private = dir_is_private(fd_path(fd, path));
+    p->access = dir_access_of(fd_path(fd, path));
+}
+
+static bool is_private(const struct place *p)
+{
+    return p->access.mode && !dir_access_is_open(&p->access);
 }
 
 const struct place *privacy_nearest_place(const struct run *x)
@@ -28,13 +33,18 @@ const struct place *privacy_nearest_place(const struct run *x)
     return l->place;
 }
 
+/* Each private directory on the one path needs a counterpart on the other, which may be itself. */
 bool privacy_is_lost(const struct place *from, const struct place *to)
 {
-    while (from && !from->is_private)
-        from = from->parent;
-    while (from && to && to != from)
-        to = to->parent;
-    return from && !to;
+    for (; from; from = from->parent) {
+        const struct place *guard = is_private(from) ? to : NULL;
+
+        while (guard && guard != from && (!is_private(guard) || dir_access_exceeds(&from->access, &guard->access)))
+            guard = guard->parent;
+        if (is_private(from) && (!guard || guard == from))
+            return !guard;
+    }
+    return false;
 }
 
 /* Any error recurs when the directory gets its attributes, and is reported then. */
@@ -61,23 +71,34 @@ void privacy_enter(struct run *x)
         (void)!chown(live, narrow.uid, (gid_t)-1);
 }
 
-bool privacy_close(const struct run *x, struct place *p, int parent, const struct stat *st)
+static bool access_set(const struct place *p, int parent, mode_t mode, uid_t uid)
 {
     char path[FD_PATH_MAX];
-    struct stat opened;
-    int fd;
+    struct stat st;
+    int fd = walk_open(parent, p->name, &st);
+    const bool done = fd >= 0 && st.st_ino == p->ino && chmod(fd_path(fd, path), mode & 07777) == 0 &&
+                      (st.st_uid == uid || chown(path, uid, (gid_t)-1) == 0);
 
-    if (!caller_owns(st))
+    close_fd(&fd);
+    return done;
+}
+
+bool privacy_close(const struct run *x, struct place *p, int parent, const struct stat *st)
+{
+    if (!caller_owns(st) || ((st->st_mode & S_ISGID) && !caller_in_group(st->st_gid))) /* Then chmod would drop that bit for good. */
         return false;
     p->counted = true; /* The move counts as its change. */
     if (!is_real(x))
         return true;
-    fd = walk_open(parent, p->name, &opened);
-    p->restricted = fd >= 0 && opened.st_ino == p->ino && chmod(fd_path(fd, path), opened.st_mode & 07777 & ~OTHERS) == 0 &&
-                    (opened.st_uid == geteuid() || chown(path, geteuid(), (gid_t)-1) == 0);
-    p->is_private = true;
-    close_fd(&fd);
-    return p->restricted;
+    p->restricted = true;
+    p->access = (struct dir_access){.mode = S_IFDIR | S_IRWXU, .uid = geteuid()};
+    return access_set(p, parent, st->st_mode & ~OTHERS, geteuid());
+}
+
+void privacy_reopen(struct place *p, int parent, const struct stat *st)
+{
+    if (p->restricted && access_set(p, parent, st->st_mode, st->st_uid))
+        p->restricted = p->counted = false;
 }
 
 bool privacy_holds_back(const struct run *x)
@@ -85,6 +106,6 @@ bool privacy_holds_back(const struct run *x)
     const struct walk_level *l = walk_here(&x->walk);
     char saved[FD_PATH_MAX], live[FD_PATH_MAX];
 
-    return ((l->marks & HOLDS_PRESENT) || (is_real(x) && (l->marks & HOLDS_WANTED))) && l->place && l->place->is_private &&
+    return ((l->marks & HOLDS_PRESENT) || (is_real(x) && (l->marks & HOLDS_WANTED))) && l->place && is_private(l->place) &&
            l->fd[LIVE] >= 0 && dir_would_open(fd_path(l->fd[LIVE], live), fd_path(l->fd[SAVED], saved));
 }

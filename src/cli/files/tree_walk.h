@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <uthash.h>
 
+#include "cli/files/dir_access.h"
 #include "cli/helpers.h"
 
 /* The two trees: the one in the snapshot, and the live one. */
@@ -24,7 +25,7 @@ struct place {
     const char *name;
     bool wanted;  /* The snapshot contains this very directory, possibly under another path. */
     bool counted; /* It was reported as changed. */
-    bool is_private;   /* It kept some users out when the rollback began. */
+    struct dir_access access; /* whom it admitted when the rollback began; all zero if that has created it */
     bool restricted;   /* It has lost permissions until it gets those of the snapshot ... */
     uint32_t withheld; /* ... and had not had these, which it must not gain. */
     struct quota_scope *quota; /* for the caller */

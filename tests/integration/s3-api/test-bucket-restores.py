@@ -292,6 +292,7 @@ def changed_audiences(s):
              'acl': {'/sub': ((0, 0, 0o750, 2000), (0, 0, 0o750))}, 'mode': {'/sub': ((0, 0, 0o705), (0, 0, 0o750))},
              'top': {'': ((0, 2000, 0o750), (0, 0, 0o755)), '/sub': (opened, closed)},
              'only-top': {'': (opened, closed)}, 'with-top': {path: (opened, (0, 0, 0o750)) for path in ('', '/sub')},
+             'top-owner': {'': ((2000, 0, 0o700),) * 2, '/sub': (opened, closed)},
              'top-acl': {'': ((0, 0, 0o750, 2000),) * 2, '/sub': (opened, (0, 0, 0o750))}}
 
     for name, directories in cases.items():
@@ -349,6 +350,13 @@ def unfinished_rollbacks(s):
         d = prepared(name, before, after)
         result = tercet_as(1000, 'snapshot', 'restore', d, 'saved', capture_output=True)
         assert result.returncode == 1 and read(d + '/a/f') == 'secret\n' and not guest_reads(d + '/a/f'), (name, result)
+
+    d = prepared('colleague', 'mkdir -p a/x b; chown -R 1000:1000 .; chown 1001 a/x; chmod -R 2770 .', 'mv a/x b/')
+    assert tercet_as(1000, 'snapshot', 'restore', d, 'saved').returncode == 0 and os.stat(d + '/a/x').st_uid == 1001
+    d = prepared('tight', 'mkdir -m700 z; head -c 6M /dev/urandom >f', 'mv f z/; echo secret >>z/f')
+    tercet('quota', 'set', d, '--bytes=10M')
+    tercet('snapshot', 'restore', d, 'saved', status=0)
+    assert os.path.getsize(d + '/f') == 6 << 20 and not os.listdir(d + '/z')
     print('ok: a rollback exposes nothing that it has not finished with')
 
 
