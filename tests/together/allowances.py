@@ -70,7 +70,7 @@ RESTORE_ACROSS_QUOTAS = Allowance(
 
 QUOTA_IN_ROLLBACK = Allowance(
     what='A rollback that its dry run has accepted may stop short at a quota, if old and new content do not fit together and the old '
-         'is open, has several names, is shared by many clones, or has to be moved into the quota.',
+         'is open, has several names, is shared by many clones, is less public in S3 (PROTOCOL 16.9), or has to be moved into the quota.',
     reason='A rollback never deletes a file before its replacement is in place, and a quota counts a file until its last name and its '
            'last descriptor are gone (PROTOCOL 15.9). The dry run cannot know what other clients will have open.')
 
@@ -79,8 +79,9 @@ SMALL_REMAINDERS = Allowance(
     reason='So little new data stays replicated, because a stripe would cost more than it saves (PROTOCOL 23.7).')
 
 NO_HISTORY_ON_MOUNTS = Allowance(
-    what='A restore of a tree that reports failure may delete a later file from a key that then had a file without a version.',
-    reason='A mount creates no history of its own, so a file that is moved away leaves a trace only in its directory (PROTOCOL 20.6).')
+    what='A restore of a tree that reports failure may delete a later file from a key that then had a file without a version, or '
+         'that has lost all its versions since.',
+    reason='A mount creates no history of its own, and such a key has none left, so only the directory has a trace (PROTOCOL 20.6).')
 
 ONLY_THE_CTIME = Allowance(
     what='A restore to a time may fail if the key then had a file from a mount, whose attributes changed before it became a version.',

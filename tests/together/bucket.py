@@ -104,6 +104,7 @@ class Bucket:
         self.in_trash = set()       # those of these keys for which the trash has to have that file
         self.unrecorded = set()     # keys whose last file had no row when it left
         self.thinned = set()        # keys of which a version or marker has been deleted
+        self.erased_at = {}         # of each key that has lost all its rows: the number of Moments until then
         self.grants, self.object_acls = Grants(False, None), False
         self.restored = set()       # the inodes of the files that have ever returned; whatever they hold later shares that absence
         self.away = set()           # the contents that have ever been noncurrent, and the paths of directories that were deleted
@@ -217,6 +218,8 @@ class Bucket:
             older.uncovered = True
         history.remove(version)
         self.thinned.add(key)
+        if not any(other.kept for other in history):
+            self.erased_at[key] = len(self.moments)
         if self.deleted.get(key) is version:
             del self.deleted[key]
 
@@ -230,6 +233,9 @@ class Bucket:
         """Whether the state of @key at @moment was ever in the bucket's history."""
         version = moment.newest.get(key)
         return version.kept if version and version.data is not None else key not in moment.unrecorded
+
+    def was_erased_since(self, key, moment):
+        return any(one is moment for one in self.moments[:self.erased_at.get(key, 0)])
 
     def must_restore(self, key, moment):
         """Whether the history still says beyond doubt what @key held at @moment."""

@@ -87,7 +87,8 @@ def restore_tree(run, mount, directory, moment, tight=False):
     for key in keys:
         expect(not old[key] or old[key] in bucket.histories[key], 'a version has disappeared', key)
         changed = bucket.content(key) != before.get(key)
-        lost = changed and not bucket.current(key) and bucket.held(key, moment) is not None and not bucket.has_record(key, moment)
+        untraceable = not bucket.has_record(key, moment) or bucket.was_erased_since(key, moment)
+        lost = changed and not bucket.current(key) and bucket.held(key, moment) is not None and untraceable
         named = failed and any(path + ': ' in failed for path in paths_above(shelf.at(mount, '').rstrip('/'), key))
         if not named or (changed and not allowances.NO_HISTORY_ON_MOUNTS.covers(lost)):
             bucket.check_restored(key, moment)

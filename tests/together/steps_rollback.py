@@ -48,6 +48,7 @@ class Rollback:
         self.where, self.top = run.at(mount, path), run.model.find(path)
         self.old, self.wanted = dict(self.top.walk()), dict(snapshot.walk())
         self.children = [(node, dict(node.children)) for node in self.top.links() if node.kind == DIRECTORY]
+        self.no_room_for_both = self.exceeds(*self.top.links(), *self.model.deleted_open)
         self.obstacles, self.tight = self.find_obstacles(), self.is_tight()
 
     # What may go wrong
@@ -76,7 +77,7 @@ class Rollback:
         links, paths = self.model.root.links(), {node.origin_inode: path for path, node in self.wanted.items()}
         hard = any(self.run.is_open(node) or links[node] > 1 or paths.get(node.inode, path) != path for path, node in self.old.items())
         hard = hard or self.model.deleted_open or any(node.sharing >= DEEPEST_COPY for node in self.wanted.values())
-        return bool(hard) and self.exceeds(*self.top.links(), *self.model.deleted_open)
+        return bool(hard) and self.no_room_for_both
 
     def find_obstacles(self):
         """Words of which an incomplete rollback has to say at least one."""
@@ -93,7 +94,8 @@ class Rollback:
 
     def check_verdict(self, plan, report):
         said = ' '.join(report['reasons'].values()).lower()
-        if plan['complete'] and allowances.QUOTA_IN_ROLLBACK.covers(self.tight and ('quota exceeded' in said or 'of its own' in said)):
+        tight = self.tight or (self.no_room_for_both and 'keeping it private in s3' in said)
+        if plan['complete'] and allowances.QUOTA_IN_ROLLBACK.covers(tight and ('quota exceeded' in said or 'of its own' in said)):
             return
         expect(plan['complete'] == report['complete'], 'a dry run did not predict the rollback', (plan, report))
         expect(report['complete'] or any(words in said for words in self.obstacles), 'a rollback failed without a reason', report)
@@ -165,17 +167,17 @@ class Rollback:
                 self.model.uncharge(node)
                 self.run.quotas_before.pop(node, None)
 
-    def differences(self):
+    def differences(self, reported):
         now = dict(self.top.walk())
         for path in now.keys() | self.wanted.keys():
             node, saved = now.get(path), self.wanted.get(path)
             if not node or not saved or attributes(node) != attributes(saved) or (path and node.quota != saved.origin_quota):
                 yield path
-            elif saved.mtime is not None:
+            elif saved.mtime is not None and path not in reported:
                 node.mtime = saved.mtime
 
     def check_result(self, report):
-        now, different, reported = dict(self.top.walk()), set(self.differences()), report['reasons']
+        now, different, reported = dict(self.top.walk()), set(self.differences(report['reasons'])), report['reasons']
         if any('would exceed' in reason for reason in reported.values()):
             return expect(now == self.old, 'a rollback that was refused changed something', report)
         for path in different:
