@@ -402,11 +402,39 @@ START_TEST(restores_by_different_nodes_share_no_numbers)
         plan = restore_plan(&(struct older_state){.replicas = 3}, &(struct nodes_answer){newest, true, is_not_in, silent[node - 1]});
         map = restore_map_encode(newest, &plan);
         OK(APPLY(&saved, CMD_RECOVER, cmd_recover, {map->data, map->len}, days[i / ARRAY_SIZE(silent)] * UINT64_C(86400) * NS_PER_S));
-        bumps = fsm_bump_ino(saved.f) >> 32;
+        bumps = (fsm_bump_ino(saved.f) + (UINT64_C(1) << 31)) >> 32;
         ck_assert(bumps > 4 && bumps < ARRAY_SIZE(owner) && fsm_map_epoch(saved.f) / MAP_LEAP == bumps);
         ck_assert_msg(!owner[bumps] || owner[bumps] == node, "nodes %zu and %zu both end after %u bumps", owner[bumps], node,
                       (unsigned)bumps);
         owner[bumps] = node;
+        buf_unref(map);
+        teardown();
+    }
+    start(8, 3);
+}
+END_TEST
+
+/* The same node witnesses each recovery, and misses what follows. The cluster may create 10,000 files per second between them. */
+START_TEST(restores_with_equal_bumps_share_no_inode_numbers)
+{
+    static const uint64_t seconds[] = {0, 60, 3600, 86400, 129600};
+    uint64_t first[ARRAY_SIZE(seconds)], bumps[ARRAY_SIZE(seconds)];
+
+    for (size_t i = 0; i < ARRAY_SIZE(seconds); i++) {
+        struct restore_plan plan;
+        struct buf *map;
+
+        start(8, 3);
+        OK(APPLY(&saved, CMD_LEVEL, cmd_level, .level = LEVEL_POSIX));
+        newest = map_of(&live);
+        plan = restore_plan(&(struct older_state){.replicas = 3}, &(struct nodes_answer){newest, true, is_not_in, "23"});
+        map = restore_map_encode(newest, &plan);
+        OK(APPLY(&saved, CMD_RECOVER, cmd_recover, {map->data, map->len}, seconds[i] * NS_PER_S));
+        first[i] = fsm_bump_ino(saved.f);
+        bumps[i] = fsm_map_epoch(saved.f) / MAP_LEAP;
+        ck_assert_uint_eq(bumps[i], bumps[0]);
+        for (size_t k = 0; k < i; k++) /* The subtraction wraps if the later restore has the lower numbers. */
+            ck_assert_uint_gt(first[i] - first[k], 10000 * (seconds[i] - seconds[k]));
         buf_unref(map);
         teardown();
     }
@@ -502,6 +530,7 @@ int main(void)
     tcase_add_loop_test(tc, most_placement_groups, 0, WAYS);
     tcase_add_test(tc, silent_nodes_cause_a_warning);
     tcase_add_test(tc, restores_by_different_nodes_share_no_numbers);
+    tcase_add_test(tc, restores_with_equal_bumps_share_no_inode_numbers);
     tcase_add_loop_test(tc, silent_holders, 0, 5);
     tcase_add_loop_test(tc, abandoned_nodes_leave_vacancies, 0, WAYS);
     suite_add_tcase(s, tc);

@@ -26,6 +26,7 @@
 #define AGE_OF_A_LEAP_NS (UINT64_C(2) * 86400 * NS_PER_S)
 #define TIMES_MAX 256 /* whatever the clocks and the nodes claim; the inode numbers suffice for 4096 bumps */
 #define LANES 16      /* node numbers that lead to different numbers of bumps */
+#define INODE_TICK_NS (UINT64_C(1) << 16) /* A cluster creates less than one inode in this time, on average from one restore to the next. */
 
 struct map *bump_newer_map(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch)
 {
@@ -46,28 +47,44 @@ static uint32_t times_in_lane(uint64_t own_epoch, uint32_t times, uint32_t witne
     return times + (uint32_t)((witness % LANES + LANES - (own_epoch / LEAP_SMALL + times) % LANES) % LANES);
 }
 
-uint32_t bump_factor(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch, const struct map *newer, uint64_t age)
+/* The nodes' map with what the restore's plan has added to it, or zeros. */
+static struct cluster_map plan_of(struct fsm *f, struct wire_bin stores_map)
 {
     struct cluster_map msg;
+
+    if (fsm_level(f) < LEVEL_POSIX || wire_decode(slice_of(stores_map.p, stores_map.n), &cluster_map_schema, &f->arena, &msg) < 0)
+        return (struct cluster_map){0};
+    return msg;
+}
+
+uint32_t bump_factor(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch, const struct map *newer, uint64_t age)
+{
+    const struct cluster_map msg = plan_of(f, stores_map);
     uint64_t ahead;
     uint32_t times;
 
     if (fsm_level(f) < LEVEL_RECOVER)
         return 1;
-    if (fsm_level(f) < LEVEL_POSIX || wire_decode(slice_of(stores_map.p, stores_map.n), &cluster_map_schema, &f->arena, &msg) < 0)
-        msg = (struct cluster_map){0};
     ahead = MAX(msg.reached, newer ? newer->epoch : own_epoch) - own_epoch;
     /* The age is included here, so that the map's epoch also tells the next restore how far the generations were bumped. */
     times = (uint32_t)MIN(1 + (ahead / (LEAP_SMALL / 2) + 1) / 2 + age / AGE_OF_A_LEAP_NS, (uint64_t)TIMES_MAX);
     return msg.witness ? times_in_lane(own_epoch, times, msg.witness) : times;
 }
 
-void bump_counters(struct fsm *f, const struct fsm *old, uint64_t age, uint32_t times)
+/* Moves @ino back by up to half a leap, to a number that advances with @time. That separates two restores with equally many bumps. */
+static uint64_t ino_staggered(uint64_t ino, uint64_t time)
+{
+    return ino - (LEAP / 2) + (((time / INODE_TICK_NS) - ino) % (LEAP / 2));
+}
+
+void bump_counters(struct fsm *f, const struct fsm *old, struct wire_bin stores_map, uint64_t age, uint32_t times)
 {
     uint32_t more = times - 1;
 
     bump_generations(f, age - MIN(age / AGE_OF_A_LEAP_NS, (uint64_t)more) * AGE_OF_A_LEAP_NS, more); /* No part of the age counts twice. */
     f->next_ino = old->next_ino + times * LEAP;
+    if (plan_of(f, stores_map).witness)
+        f->next_ino = ino_staggered(f->next_ino, old->clock + age);
     f->next_session = old->next_session + times * LEAP_SMALL;
     f->gc_first = f->gc_next = old->gc_next + times * LEAP;
     f->map_epoch = MAX(f->map_epoch, old->map_epoch) + times * LEAP_SMALL;
@@ -128,7 +145,7 @@ int op_recover(struct fsm *f, const struct cmd_recover *cmd)
 
     events_recovered(f, f->clock + cmd->age);
     generations_recover(f);
-    bump_counters(f, f, cmd->age, times);
+    bump_counters(f, f, cmd->stores_map, cmd->age, times);
     generation_skip(f); /* A file whose generation was closed continues above the floor, and the next snapshot must include that. */
     garbage_move(f, gc_first, gc_next);
     bump_cluster(f, newer, times);

@@ -674,7 +674,7 @@ int op_load(struct fsm *f, const struct load_req *req);
 struct map *bump_newer_map(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch);
 /* How many leaps at once take a state of this @age beyond all that the stores may know. */
 uint32_t bump_factor(struct fsm *f, struct wire_bin stores_map, uint64_t own_epoch, const struct map *newer, uint64_t age);
-void bump_counters(struct fsm *f, const struct fsm *old, uint64_t age, uint32_t times); /* @old may be @f */
+void bump_counters(struct fsm *f, const struct fsm *old, struct wire_bin stores_map, uint64_t age, uint32_t times); /* @old may be @f */
 void bump_cluster(struct fsm *f, const struct map *newer, uint32_t times); /* then, when its rows are in memory */
 int op_recover(struct fsm *f, const struct cmd_recover *cmd);
 

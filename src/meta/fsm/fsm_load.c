@@ -74,7 +74,7 @@ static uint32_t counters_take(struct fsm *f, const struct fsm *old, struct wire_
 
     f->clock = f->now = MAX(f->clock, old->clock + 1);
     times = bump_factor(f, stores_map, old->map_epoch, newer, f->clock - old->clock);
-    bump_counters(f, old, f->clock - old->clock, times);
+    bump_counters(f, old, stores_map, f->clock - old->clock, times);
     f->shares = old->shares;
     f->n_inodes = old->n_inodes;
     f->n_blocks = old->n_blocks;
