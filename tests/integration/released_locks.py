@@ -5,10 +5,11 @@ them, and another must still have and enforce them. The retentions last 30 days,
 import errno
 import json
 import os
+import subprocess
 import time
 from typing import Any
 
-from cluster import Cluster, fails_with, read, write
+from cluster import Cluster, fails_with, program, read, wait_until, write
 from released import tercet
 from released_services import s3_client
 from s3 import Client, users_file
@@ -67,6 +68,20 @@ def continue_versions(c: Cluster, build: str, mount: str, started: dict[str, Any
         on_version(s3, 'DELETE', top + 'governance', ids['governance'], **BYPASS).expect(204)
         on_version(s3, 'PUT', top + 'held', ids['held'], 'legal-hold', '<LegalHold><Status>OFF</Status></LegalHold>').expect()
         on_version(s3, 'DELETE', top + 'held', ids['held']).expect(204)
+
+
+def tree_restore_knows_its_limits(c: Cluster, build: str, path: str) -> None:
+    """The bucket @path dates from before feature level 27, and so knows nothing of the files that it had without a version."""
+    def restore(second: float) -> subprocess.CompletedProcess[str]:
+        when = time.strftime('%Y-%m-%d %H:%M:%S UTC', time.gmtime(second))
+        return subprocess.run([program('tercet'), 'versions', path, '--dry-run', '--restore=' + when], capture_output=True,
+                              text=True, check=False)
+
+    early = restore(os.stat(path + '/compliance').st_mtime)
+    assert early.returncode == 1 and 'feature level 27' in early.stderr, early
+    tercet(c, build, 'meta', 'upgrade')
+    wait_until('a later time is restored', lambda: restore(time.time() - 1).returncode == 0)
+    assert restore(os.stat(path + '/compliance').st_mtime).stderr == early.stderr
 
 
 def shown_locks(c: Cluster, build: str, top: str) -> dict[str, Any]:

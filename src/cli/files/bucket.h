@@ -15,7 +15,7 @@ struct bucket_tree {
     int top;      /* the highest directory of the bucket that the caller can open */
     char *path;   /* of `top` */
     char *prefix; /* of the keys, relative to `top`; it is empty or ends with a slash */
-    uint64_t versioned_since;
+    uint64_t versioned_since, traced_since;
 };
 
 /* Returns false if @path is not in a versioned bucket. Call bucket_tree_close() in any case. */

@@ -134,6 +134,13 @@ static void departures_check(struct rewind *w, const char *prefix, const struct 
         problem(w, FAIL_INCOMPLETE, prefix, "a file of which the bucket has no version has since left it, and may have been there then");
 }
 
+static void tracing_check(struct rewind *w)
+{
+    if (!w->tree->traced_since || w->when < w->tree->traced_since)
+        problem(w, FAIL_INCOMPLETE, w->tree->prefix, "files that had no version then may be missing, because their departure is recorded "
+                                                     "only from feature level 27 on; see tercet meta upgrade");
+}
+
 /* A deleted version whose directories are gone has them in its name (PROTOCOL 20.2). */
 static char *key_in_trash(const char *dir, const struct trash_entry *e)
 {
@@ -420,6 +427,7 @@ static int rewind_run(struct rewind *w, const char *path)
         return cli_fail(w->cli, FAIL_NOT_FOUND, "%s: no such directory, and the bucket has no versions below it", cli_quote(path));
     if (w->n_in_trash)
         qsort(w->in_trash, w->n_in_trash, sizeof(*w->in_trash), by_text);
+    tracing_check(w);
     ancestors_check(w);
     tree_visit(w);
     keys_restore(w);

@@ -85,6 +85,7 @@ int bucket_tree_rows(struct bucket_tree *tree, bool (*visit)(void *arg, const st
         if (r != 0 || res.from_key.n > sizeof from)
             return r ? r : -TC_E_BAD_MESSAGE;
         tree->versioned_since = res.versioned_since;
+        tree->traced_since = res.traced_since;
         for (uint32_t i = 0; i < res.items.n; i++) {
             if (!visit(arg, &res.items.items[i]))
                 return 0;

@@ -113,5 +113,6 @@ WIRE_DECLARE(version_item, VERSION_ITEM)
     F(u64, from_seq, 4, false)                                                                 \
     F(u64, versioned_since, 5, false)                                                          \
     F(boolean, all_files, 6, false) /* Every file in the versioned directory has a row. */ \
-    F(u64, dirs, 7, false)          /* the number of directories below it */
+    F(u64, dirs, 7, false)          /* the number of directories below it */ \
+    F(u64, traced_since, 8, false)  /* Since when its directories record the files that leave without a row (20.6). 0: they do not. */
 WIRE_DECLARE(version_list_res, VERSION_LIST_RES)

@@ -17,6 +17,7 @@
 #include "meta/nodes/losses.h"
 #include "meta/owners/owners.h"
 #include "meta/retention/retention.h"
+#include "meta/versions/protected_tree.h"
 #include "meta/versions/versions.h"
 #include "namespace/ops.h"
 
@@ -291,6 +292,8 @@ static int op_level(struct fsm *f, const struct cmd_level *cmd)
     }
     usage_level(f, cmd->level);
     f->level = MAX(f->level, cmd->level);
+    if (!f->loading) /* The end of the load does this. */
+        protected_trees_begin_tracing(f);
     return 0;
 }
 

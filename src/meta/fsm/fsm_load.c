@@ -13,6 +13,7 @@
 #include "meta/fsm/fsm_salvage.h"
 #include "meta/fsm/restore_plan.h"
 #include "meta/retention/policy.h"
+#include "meta/versions/protected_tree.h"
 
 static bool table_is_loaded(uint8_t table)
 {
@@ -157,6 +158,7 @@ static int load_end(struct fsm *f, const struct load_req *req)
     }
     if (!with_snapshots(f, req)) /* Some claims may have rested on them. */
         reclassify_all(f);
+    protected_trees_begin_tracing(f);
     f->loading = 0;
     return 0;
 }

@@ -152,6 +152,7 @@ static int list(struct lister *l)
         return -TC_E_INVAL;
     usage = usage_below(l->f, root->ino);
     *l->res = (struct version_list_res){.eof = true, .versioned_since = root->versioned_since, .dirs = usage.dirs,
+                                        .traced_since = root->traced_since,
                                         .all_files = usage.files == root->version_rows && !root->may_have_links};
     if (!root->version_rows || !version_key_at(l->f, root, dir, (struct wire_str){0}, &l->prefix))
         return 0;

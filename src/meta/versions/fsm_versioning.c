@@ -420,6 +420,7 @@ static int set_state(struct fsm *f, const struct versioning_req *req)
         return -TC_E_PERM;
     if (!dir->versioning) {
         dir->versioned_since = f->now;
+        dir->traced_since = fsm_level(f) >= LEVEL_POSIX ? f->now : 0;
         dir->may_have_links = dir->size > 0;
     }
     dir->versioning = req->state;

@@ -47,6 +47,7 @@ bool protected_tree_copy(struct fsm *f, const struct inode *old, struct inode *d
     dir->former_versioning = old->former_versioning;
     dir->former_lock = old->former_lock;
     dir->versioned_since = old->versioned_since;
+    dir->traced_since = old->traced_since;
     dir->retain_for = old->retain_for;
     dir->lock_idle = old->lock_idle;
     row_put(f, key_versions(VERSIONS_WAITING, dir->ino), "", 0);

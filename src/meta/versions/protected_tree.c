@@ -132,11 +132,29 @@ void protected_trees_clock_reset(struct fsm *f)
     struct kv_iter *it = roots_open(f, &bounds);
 
     for (struct inode *root; (root = root_at(f, it)); kv_iter_next(it)) {
-        if (root->versioned_since <= f->clock)
+        if (MAX(root->versioned_since, root->traced_since) <= f->clock)
             continue;
-        root->versioned_since = f->clock;
+        root->versioned_since = MIN(root->versioned_since, f->clock);
+        root->traced_since = MIN(root->traced_since, f->clock);
         inode_touch(f, root);
         effect_add(f, FSM_LINKS_CHANGED, root->ino, 0);
+    }
+    row_iter_end(f, it);
+}
+
+void protected_trees_begin_tracing(struct fsm *f)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it;
+
+    if (fsm_level(f) < LEVEL_POSIX)
+        return;
+    it = roots_open(f, &bounds);
+    for (struct inode *root; (root = root_at(f, it)); kv_iter_next(it)) {
+        if (!root->versioning || root->traced_since)
+            continue;
+        root->traced_since = f->clock;
+        inode_dirty(f, root);
     }
     row_iter_end(f, it);
 }

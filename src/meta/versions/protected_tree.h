@@ -30,6 +30,8 @@ void protected_tree_changed(struct fsm *f, struct inode *dir);
 void protected_tree_deleted(struct fsm *f, struct inode *dir);
 uint32_t protected_trees_count(struct fsm *f);
 void protected_trees_clock_reset(struct fsm *f);
+/* Call this when the feature level has risen, or older rows have been loaded. It sets `traced_since` where that is missing. */
+void protected_trees_begin_tracing(struct fsm *f);
 
 /* Lets the new directory @dir wait for the setting that the deleted directory @old had. Returns false if that setting is lost. */
 bool protected_tree_copy(struct fsm *f, const struct inode *old, struct inode *dir);

@@ -18,7 +18,7 @@ from cluster import BUILD, Cluster, Mount, Writer, isolate_mounts, need_fuse, ne
 from released import (FOURTH, LEVELS, ONE_REPLICA, PREVIOUS, RELEASES, SECOND, VERSIONS, add_fast_device, check_layout, features_work,
                       format_with, grow_to_three_replicas, need_release, observe, use_features, with_programs_of)
 from released_classes import CONTENT, add_class, continue_coded, read_without_a_node, start_coded
-from released_locks import continue_locks, continue_versions, files_are_locked, start_locks, start_versions
+from released_locks import continue_locks, continue_versions, files_are_locked, start_locks, start_versions, tree_restore_knows_its_limits
 from released_services import (continue_bucket, continue_mirror, continue_settings, run_linked_programs, start_bucket, start_mirror,
                                start_settings)
 
@@ -125,6 +125,7 @@ def data() -> None:
             assert Path(m.path, 'coded/kept').read_bytes() == CONTENT
             files_are_locked(m.path + '/checkpointed-locks')
             continue_versions(c, BUILD, m.path, c.expected['versions'], change=False)
+            tree_restore_knows_its_limits(c, BUILD, m.path + '/' + c.expected['versions']['bucket'])
         m.umount()
         print('ok: its dump')
 
