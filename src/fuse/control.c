@@ -266,7 +266,8 @@ static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *
         else
             trash_answered(op, -TC_E_PERM, NULL, 0);
     } else if (m->type == MSG_SNAPSHOT_LIST) {
-        op->call = tc_snapshot_list(op->m->client, ino, q.snapshots.after, trash_answered, op);
+        q.snapshots.dir = ino;
+        op->call = tc_leader_request(op->m->client, MSG_SNAPSHOT_LIST, &q.snapshots, trash_answered, op);
     } else {
         q.list.uid = uid;
         q.list.groups = caller_groups(who, &a);

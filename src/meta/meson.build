@@ -12,6 +12,7 @@ meta_fsm_sources = files(
   'fsm/fsm_ancestors.c',
   'fsm/fsm_preload.c',
   'fsm/fsm_attr.c',
+  'fsm/fsm_barrier.c',
   'fsm/fsm_cluster.c',
   'fsm/fsm_delegation.c',
   'fsm/fsm_counter_bump.c',

@@ -104,7 +104,8 @@ static int add_trash(struct history *h)
             const struct trash_item *it = &res.items.items[i];
 
             if (!S_ISDIR(it->mode))
-                (void)add(h, version_in_trash(it), (struct version_place){.trash_dir = it->dir, .trash_id = it->id});
+                (void)add(h, version_in_trash(it),
+                          (struct version_place){.trash_dir = it->dir, .trash_id = it->id, .was_hidden = it->was_hidden});
         }
         req.after = res.after;
         req.after_id = res.after_id;

@@ -18,6 +18,7 @@ struct version_place {
     uint64_t version_id;            /* as S3 knows it (version_id.h), or 0 */
     bool has_row;                   /* The bucket keeps it when it is replaced. */
     bool is_marker;
+    bool was_hidden;                /* as in struct trash_item */
 };
 
 /* Each function returns 0, NODATA if the caller cannot learn anything there, or any other value, which ends the collection. */

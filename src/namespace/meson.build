@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 namespace_lib = static_library('tc_namespace', files(
   'acl.c',
+  'barrier.c',
   'history.c',
   'lineage.c',
   'locks.c',

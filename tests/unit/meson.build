@@ -31,6 +31,7 @@ unit_tests = {
   'test-gcm': [common_dep, gnutls_dep],
   'test-handshake-limit': [common_dep],
   'test-lineage': [namespace_dep],
+  'test-barrier': [namespace_dep],
   'test-locks': [namespace_dep],
   'test-namespace': [namespace_dep],
   'test-stats': [common_dep],

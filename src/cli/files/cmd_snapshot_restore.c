@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "cli/files/cmd_snapshot.h"
+#include "cli/files/dir_access.h"
 #include "cli/files/rollback.h"
 #include "cli/helpers.h"
 #include "cli/mount/mount_path.h"
@@ -58,7 +59,9 @@ static uint64_t saved_time(const struct restore *c)
 static int open_all(struct restore *c)
 {
     char snapdir[NAME_MAX + 1], *path = mount_snapshot_path(c->cli, c->r.path, c->name);
+    struct snapshot_list_res res;
     struct stat st;
+    int r;
 
     if (!path)
         return CLI_FAILED;
@@ -78,6 +81,10 @@ static int open_all(struct restore *c)
         return cli_fail(c->cli, failure_of(c->r.saved), "%s: cannot open snapshot %s: %s", cli_quote(c->r.path), cli_quote(c->name),
                         strerror(-c->r.saved));
     c->r.saved_at = saved_time(c);
+    r = dir_compare_path(c->r.saved, c->r.live, &res);
+    if (r)
+        return mount_report_error(c->cli, "snapshot lists", c->r.path, r);
+    c->r.opened_above = res.opened_above;
     return 0;
 }
 

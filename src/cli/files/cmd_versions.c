@@ -10,6 +10,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -363,6 +364,10 @@ static int restore(struct mount_history *v, const char *path, bool json)
     if (!history_keeps_current(&v->history))
         return cli_fail(cli, FAIL_REFUSED, "%s: the current version would be lost, because the trash is disabled for %s; rename the file "
                         "first, or see tercet trash keep", cli_quote(path), cli_quote(v->dir));
+    was_hidden = mount_history_was_hidden(v, one->it);
+    if (was_hidden && !version_place_of(one)->snapshot) /* The inode itself would return, and could not get a stricter mode before. */
+        return cli_fail(cli, FAIL_REFUSED, "%s: " HIDDEN_REASON "; restrict them again, or use tercet trash restore --id=%" PRIu64
+                        " --to=PLACE", cli_quote(path), version_place_of(one)->trash_id);
     if (dry_run)
         return describe_restore(path, one, json);
     r = restore_limits_find(v->fd, v->rest, S_IFREG | 0777, &v->limits);
@@ -371,7 +376,6 @@ static int restore(struct mount_history *v, const char *path, bool json)
         r = restore_limits_withhold(&v->limits, v->fd, saved, one->at);
     if (r < 0)
         return cli_fail_on(cli, path, -r);
-    was_hidden = mount_history_was_hidden(v, one->it);
     if (was_hidden)
         v->limits.object.withheld |= S_IRWXG | S_IRWXO;
     if (!there || !restore_limits_allow_in_place(&v->limits, v->fd, saved) || !replace_in_place(v, path, one->it, &r))

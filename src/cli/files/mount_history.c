@@ -92,16 +92,30 @@ const char *mount_history_path(struct mount_history *m, const struct version_pla
     return keep(m, tc_asprintf("%s/%s/%s/%s", m->dirs[place->dir], m->snapdir, place->snapshot, m->paths[place->dir]));
 }
 
+/* Whatever cannot be examined counts as opened. */
+static bool top_was_opened(const struct mount_history *m, const struct version_place *place)
+{
+    char *path = tc_asprintf("%s/%s/%s", m->dirs[place->dir], m->snapdir, place->snapshot);
+    int saved = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC), live = open(m->dirs[place->dir], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    struct snapshot_list_res res;
+    const bool opened = saved < 0 || live < 0 || dir_compare_path(saved, live, &res) != 0 || res.opened;
+
+    close_fd(&saved);
+    close_fd(&live);
+    free(path);
+    return opened;
+}
+
 bool mount_history_was_hidden(struct mount_history *m, const struct version_place *place)
 {
     const char *top = m->dirs[place->dir], *path = m->paths[place->dir];
-    bool hidden = false;
+    bool hidden = place->snapshot ? top_was_opened(m, place) : place->was_hidden;
 
     for (const char *slash = strchr(path, '/'); place->snapshot && slash && !hidden; slash = strchr(slash + 1, '/')) {
         char *saved = tc_asprintf("%s/%s/%s/%.*s", top, m->snapdir, place->snapshot, (int)(slash - path), path);
         char *live = tc_asprintf("%s/%.*s", top, (int)(slash - path), path);
 
-        hidden = dir_replaces_more_private(saved, live);
+        hidden = dir_is_more_open(saved, live);
         free(saved);
         free(live);
     }

@@ -27,7 +27,7 @@ struct mount_history {
 /* Returns 0, or an exit status after printing the reason. Call mount_history_fini() in any case. */
 TC_MUST_CHECK int mount_history_read(struct mount_history *m, const char *path);
 void mount_history_fini(struct mount_history *m);
-/* Returns whether a version in a snapshot lay in a directory that a more open one has replaced. The file's directory must exist. */
+/* Returns whether the directories of a version kept out users whom its path admits now. The file's directory must exist. */
 bool mount_history_was_hidden(struct mount_history *m, const struct version_place *place);
 /* Returns the path of a version in its snapshot, which lasts as long as @m, or NULL if it is in none. */
 const char *mount_history_path(struct mount_history *m, const struct version_place *place);

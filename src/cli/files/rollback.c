@@ -25,6 +25,7 @@
 #include "namespace/journal_rule.h"
 
 #define PASSES_MAX 8
+#define STOPPED "the restore stopped because a directory was moved or locked meanwhile"
 
 /* ---- reports ---- */
 
@@ -225,6 +226,21 @@ static int attributes_refusal(const struct stat *was, const struct stat *is, int
     return was->st_gid == (is ? is : &made)->st_gid && (!(was->st_mode & S_ISGID) || (is && is->st_mode == was->st_mode)) ? 0 : -EPERM;
 }
 
+static void entered(struct run *x, bool is_new)
+{
+    int r;
+
+    if (privacy_enter(x)) {
+        settings_enter(x, is_new);
+        return;
+    }
+    r = walk_leave(&x->walk);
+    if (r < 0)
+        run_problem(x, x->r->path, STOPPED, r);
+    else if (x->walk.depth)
+        walk_here(&x->walk)->marks |= HOLDS_PROBLEM | HOLDS_PRESENT;
+}
+
 static void enter(struct run *x, const char *name, int saved, int live, struct place *p, bool is_new)
 {
     int r = walk_enter(&x->walk, name, saved, live, p);
@@ -234,8 +250,7 @@ static void enter(struct run *x, const char *name, int saved, int live, struct p
         return;
     }
     walk_here(&x->walk)->marks |= is_new ? CREATED : 0;
-    privacy_enter(x);
-    settings_enter(x, is_new);
+    entered(x, is_new);
 }
 
 /*
@@ -265,12 +280,12 @@ static bool dir_move_back(struct run *x, struct place *p, const char *name)
     return true;
 }
 
-/* Whether the directory @live has replaced the more private @saved, and the caller cannot make it as private. */
+/* Whether the directory @live admits more users than @saved, and the caller cannot give it the attributes of that. */
 static bool stays_more_open(int saved, const struct stat *was, int live, const struct stat *is)
 {
     char a[FD_PATH_MAX], b[FD_PATH_MAX];
 
-    return attributes_refusal(was, is, -1) < 0 && dir_replaces_more_private(fd_path(saved, a), fd_path(live, b));
+    return attributes_refusal(was, is, -1) < 0 && dir_is_more_open(fd_path(saved, a), fd_path(live, b));
 }
 
 /* @exists: the live directory has a subdirectory @name, which is to be used. */
@@ -495,10 +510,11 @@ static void dir_attributes(struct run *x)
     int r = fstat(from, &was) < 0 || (to >= 0 && fstat(to, &is) < 0) ? -errno : 0;
     bool mtime_would_change = !is_real(x) && (l->marks & ENTRIES_CHANGED);
     const bool restricted = l->place && l->place->restricted;
+    const char *held_back = privacy_holds_back(x);
     struct restore_limits limits;
 
-    if (privacy_holds_back(x)) {
-        run_problem(x, NULL, "keeps a restricted mode, because its earlier permissions would expose what could not be rolled back", 0);
+    if (held_back) {
+        run_problem(x, NULL, held_back, 0);
         return;
     }
     r = r < 0 ? r : restore_limits_find(l->marks & CREATED ? -1 : to, "", was.st_mode, &limits);
@@ -534,10 +550,10 @@ static void leave(struct run *x)
         settings_leave(x);
     }
     r = walk_leave(&x->walk);
-    if (r == 0 && x->walk.depth && ((left.marks & HOLDS_PRESENT) || (is_real(x) && (left.marks & HOLDS_WANTED))))
+    if (r == 0 && x->walk.depth && privacy_holds_present(x, left.marks))
         walk_here(&x->walk)->marks |= HOLDS_PRESENT;
     if (r < 0)
-        run_problem(x, x->r->path, "the restore stopped because a directory was moved or locked meanwhile", r);
+        run_problem(x, x->r->path, STOPPED, r);
     else if (!left.has[SAVED])
         dir_emptied(x, left.name, left.place->ino, left.marks);
 }
@@ -605,12 +621,10 @@ static void pass(struct run *x, enum pass_kind kind)
     r->unchanged = x->steps = 0;
     x->unfinished = false;
     err = top_enter(x, true, true);
-    if (err < 0) {
+    if (err < 0)
         run_problem(x, r->path, "cannot list the directory", err);
-    } else {
-        privacy_enter(x);
-        settings_enter(x, false);
-    }
+    else
+        entered(x, false);
     while (x->walk.depth) {
         if (kind == PASS_REAL)
             progress_show("%" PRIu64 " restored, %" PRIu64 " deleted, %" PRIu64 " unchanged", r->restored, r->deleted, r->unchanged);
@@ -645,6 +659,7 @@ void rollback_run(struct rollback *r)
     survey(x, LIVE);
     survey(x, SAVED);
     pass(x, PASS_PLAN);
+    privacy_planned(x);
     if (r->dry_run || x->quotas) { /* Only the second plan knows all renamed files and hard links from its start. */
         pass(x, r->dry_run ? PASS_DRY_RUN : PASS_PLAN);
         if (!r->dry_run)

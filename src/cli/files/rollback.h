@@ -22,6 +22,7 @@ struct rollback {
     const char *path;  /* of the live directory, for messages */
     int saved, live;   /* descriptors of the directory in the snapshot and of the live one */
     uint64_t saved_at; /* when the snapshot was taken; 0 if that is unknown */
+    bool opened_above; /* as in struct snapshot_list_res */
     bool dry_run;
     /* A dry run calls this for each change that it would make. */
     void (*planned)(struct rollback *r, const char *action, const char *path);

@@ -7,6 +7,7 @@
 #include "cli/files/dir_access.h"
 #include "cli/files/rollback_int.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -47,28 +48,79 @@ bool privacy_is_lost(const struct place *from, const struct place *to)
     return false;
 }
 
-/* Any error recurs when the directory gets its attributes, and is reported then. */
-void privacy_enter(struct run *x)
+/* A chmod by a user who is not in the directory's group would drop its setgid bit for good. */
+static bool may_restrict(const struct stat *st)
+{
+    return caller_owns(st) && (!(st->st_mode & S_ISGID) || caller_in_group(st->st_gid));
+}
+
+static bool access_change(const char *path, const struct stat *st, mode_t mode, uid_t uid)
+{
+    return chmod(path, mode & 07777) == 0 && (st->st_uid == uid || chown(path, uid, (gid_t)-1) == 0);
+}
+
+void privacy_planned(struct run *x)
+{
+    const struct rollback *r = x->r;
+    char saved[FD_PATH_MAX], live[FD_PATH_MAX];
+    struct stat st;
+    const struct place *top = fstat(r->live, &st) == 0 ? walk_find(&x->walk, st.st_ino) : NULL;
+    const bool changes_below = r->restored + r->moved > (top && top->counted);
+
+    x->top_stays_closed = r->opened_above && (changes_below || dir_is_more_open(fd_path(r->live, live), fd_path(r->saved, saved)));
+}
+
+static bool is_closed_top(const struct run *x)
+{
+    return x->top_stays_closed && walk_here(&x->walk) == x->walk.levels;
+}
+
+/* Returns 0 or -errno. A pass that changes nothing foresees a refusal. */
+static int restrict_current(struct run *x, const char *saved, const char *live)
 {
     const struct walk_level *l = walk_here(&x->walk);
-    char saved[FD_PATH_MAX], live[FD_PATH_MAX];
     struct restore_limits limits;
     struct dir_access narrow;
     struct stat was, is;
 
-    if (!is_real(x) || !l->has[SAVED] || (l->marks & CREATED) || l->place->restricted || fstat(l->fd[SAVED], &was) < 0 ||
-        fstat(l->fd[LIVE], &is) < 0 || !caller_owns(&is) ||
-        !dir_narrow(fd_path(l->fd[SAVED], saved), fd_path(l->fd[LIVE], live), &narrow))
-        return;
+    if (fstat(l->fd[SAVED], &was) < 0 || fstat(l->fd[LIVE], &is) < 0)
+        return -errno;
+    if (!dir_narrow(saved, live, &narrow))
+        narrow = (struct dir_access){.mode = is.st_mode, .uid = is.st_uid};
+    narrow.mode &= is_closed_top(x) ? ~OTHERS : ~0U;
+    if (narrow.mode == is.st_mode && narrow.uid == is.st_uid)
+        return 0;
     if (restore_limits_find(l->fd[LIVE], "", was.st_mode, &limits) < 0)
         limits.object.withheld = ~is.st_mode & OTHERS;
-    else if (version_attrs_equal(l->fd[SAVED], &was, l->fd[LIVE], &is, &limits))
-        return;
+    else if (!is_closed_top(x) && version_attrs_equal(l->fd[SAVED], &was, l->fd[LIVE], &is, &limits))
+        return 0;
+    if (!may_restrict(&is))
+        return -EPERM;
+    if (!is_real(x))
+        return 0;
+    if (!access_change(live, &is, narrow.mode, narrow.uid))
+        return -errno;
     l->place->withheld = limits.object.withheld;
     l->place->restricted = true;
-    (void)chmod(live, narrow.mode & 07777);
-    if (narrow.uid != is.st_uid)
-        (void)!chown(live, narrow.uid, (gid_t)-1);
+    return 0;
+}
+
+bool privacy_enter(struct run *x)
+{
+    const struct walk_level *l = walk_here(&x->walk);
+    char saved[FD_PATH_MAX], live[FD_PATH_MAX];
+    int r;
+
+    if (!l->has[SAVED] || l->fd[LIVE] < 0 || (l->marks & CREATED) || l->place->restricted)
+        return true;
+    r = restrict_current(x, fd_path(l->fd[SAVED], saved), fd_path(l->fd[LIVE], live));
+    if (r == 0 || (!is_closed_top(x) && !dir_is_more_open(saved, live)))
+        return true; /* The error recurs when the directory gets its attributes, and is reported then. */
+    if (r == -EPERM)
+        run_problem(x, NULL, "is more open than the directory in the snapshot, and only root can change that; rename it", 0);
+    else
+        run_problem(x, NULL, "was left as it is, because it cannot be made as private as in the snapshot", r);
+    return false;
 }
 
 static bool access_set(const struct place *p, int parent, mode_t mode, uid_t uid)
@@ -76,8 +128,7 @@ static bool access_set(const struct place *p, int parent, mode_t mode, uid_t uid
     char path[FD_PATH_MAX];
     struct stat st;
     int fd = walk_open(parent, p->name, &st);
-    const bool done = fd >= 0 && st.st_ino == p->ino && chmod(fd_path(fd, path), mode & 07777) == 0 &&
-                      (st.st_uid == uid || chown(path, uid, (gid_t)-1) == 0);
+    const bool done = fd >= 0 && st.st_ino == p->ino && access_change(fd_path(fd, path), &st, mode, uid);
 
     close_fd(&fd);
     return done;
@@ -85,7 +136,7 @@ static bool access_set(const struct place *p, int parent, mode_t mode, uid_t uid
 
 bool privacy_close(const struct run *x, struct place *p, int parent, const struct stat *st)
 {
-    if (!caller_owns(st) || ((st->st_mode & S_ISGID) && !caller_in_group(st->st_gid))) /* Then chmod would drop that bit for good. */
+    if (!may_restrict(st))
         return false;
     p->counted = true; /* The move counts as its change. */
     if (!is_real(x))
@@ -97,15 +148,30 @@ bool privacy_close(const struct run *x, struct place *p, int parent, const struc
 
 void privacy_reopen(struct place *p, int parent, const struct stat *st)
 {
-    if (p->restricted && access_set(p, parent, st->st_mode, st->st_uid))
-        p->restricted = p->counted = false;
+    char at[FD_PATH_MAX], *path;
+
+    if (!p->restricted || !access_set(p, parent, st->st_mode, st->st_uid))
+        return;
+    path = tc_asprintf("%s/%s", fd_path(parent, at), p->name);
+    p->restricted = p->counted = false;
+    p->access = dir_access_of(path);
+    free(path);
 }
 
-bool privacy_holds_back(const struct run *x)
+bool privacy_holds_present(const struct run *x, unsigned marks)
+{
+    return (marks & HOLDS_PRESENT) || (is_real(x) && (marks & HOLDS_WANTED));
+}
+
+const char *privacy_holds_back(const struct run *x)
 {
     const struct walk_level *l = walk_here(&x->walk);
     char saved[FD_PATH_MAX], live[FD_PATH_MAX];
 
-    return ((l->marks & HOLDS_PRESENT) || (is_real(x) && (l->marks & HOLDS_WANTED))) && l->place && is_private(l->place) &&
-           l->fd[LIVE] >= 0 && dir_would_open(fd_path(l->fd[LIVE], live), fd_path(l->fd[SAVED], saved));
+    if (is_closed_top(x))
+        return "admits only its owner, because a directory above it was more private in the snapshot; use chmod to open it";
+    if (privacy_holds_present(x, l->marks) && l->place && is_private(l->place) && l->fd[LIVE] >= 0 &&
+        dir_is_more_open(fd_path(l->fd[LIVE], live), fd_path(l->fd[SAVED], saved)))
+        return "keeps a restricted mode, because its earlier permissions would expose what could not be rolled back";
+    return NULL;
 }

@@ -11,6 +11,9 @@
 
 #include "cli/mount/mount_request.h"
 
+#define HIDDEN_REASON "its directories were more private when it was deleted"
+#define HIDDEN_ADVICE HIDDEN_REASON "; restrict them again, or use --to=PLACE"
+
 /* The options of one command. */
 struct trash {
     const struct cli *cli;
@@ -37,7 +40,7 @@ struct trash_entry {
     bool before_tree; /* it was deleted before the tree that holds it was deleted whole, so it is no part of that tree */
     bool hot_journal; /* as in trash_item */
     bool in_deleted;  /* the directory that holds it is deleted too */
-    bool was_hidden;  /* a deleted directory above it was more private than the one that has its path now */
+    bool was_hidden;  /* a directory above it was more private than the one that has its path now */
     int fd;           /* the live directory through which it was found; borrowed */
     char *path;       /* relative to the directory that was listed */
     char *by;         /* who deleted it, for people */
@@ -97,6 +100,7 @@ struct trash_report {
     uint64_t journals;     /* SQLite journals that stay in the trash because their database exists (namespace/trash_rule.h) */
     uint64_t missing;      /* the number of problems that were reported, each about something that was not restored */
     uint64_t left;         /* problems and unrestored entries; a deleted directory leaves the trash only if merging it adds none */
+    uint64_t left_private; /* entries that the servers have left out of a tree, as in struct trash_res */
     bool withheld;         /* A bucket's ACL or policy leaves out a restored file. */
     bool uncounted;        /* Part of what was restored is unreadable, so `files` and `bytes` omit it. */
     bool newest;           /* The servers are recent enough to restore the newest entry of each name in a tree themselves. */

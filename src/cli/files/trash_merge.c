@@ -8,7 +8,7 @@
  * came back and what stays.
  *
  * Entries that were deleted before --since stay in the trash. So do an SQLite journal that its database has outlived, an entry of which a
- * bucket has had a later version, and the content of a deleted directory that was more private than the one that has its name. A deleted
+ * bucket has had a later version, and whatever was in directories that were more private than those on its path now. A deleted
  * directory whose content has been merged completely is dropped from the trash. Whatever cannot be restored is reported, and the walk
  * continues.
  */
@@ -81,13 +81,14 @@ static int restore(struct trash *t, const struct trash_entry *e, int fd, const c
 {
     struct trash_req req = {.has_ctx = true, .op = TRASH_RESTORE, .dir = e->dir, .id = e->id ? e->id : e->item, .name = wire_str_of(name),
                             .since = t->since, .entry = wire_str_of(e->id || e->item ? "" : e->path),
-                            .if_latest = !t->chosen || t->chosen != e->id};
+                            .if_latest = !t->chosen || t->chosen != e->id, .if_private = !t->to};
     struct trash_res res;
     int r;
 
     do {
         progress_show("restoring %s", cli_quote(path));
         r = mount_request_from(fd, e->fd == fd ? -1 : e->fd, MSG_TRASH, &req, &res);
+        report->left_private += r == 0 ? res.left_private : 0;
         if (r == 0 && res.quotas_lost)
             trash_missing(t, report, FAIL_LIMIT, path,
                           "a directory in it lost its quota, because the cluster has the maximum number of quotas");
@@ -271,6 +272,10 @@ static bool name_restore(struct merge *m, struct group *g, const struct trash_en
         m->report->left += e->in_deleted;
         return false;
     }
+    if (r == -TC_E_ACCES && !m->t->to) {
+        failed(m, e->path, "not restored: " HIDDEN_ADVICE, 0);
+        return false;
+    }
     if (r != -TC_E_EXIST || fstatat(m->fd, e->path, &st, AT_SYMLINK_NOFOLLOW) < 0) {
         failed(m, e->path, "not restored", r);
         return false;
@@ -358,6 +363,10 @@ static void read_entries(struct merge *m, const struct trash_entry *sources, siz
         m->entries.withheld = 0;
     }
     for (size_t i = 0; i < n; i++) {
+        if (sources[i].files && sources[i].was_hidden) {
+            failed(m, "", "the deleted directory of this name was not merged into it: " HIDDEN_ADVICE, 0);
+            continue;
+        }
         if (sources[i].files && trash_would_expose(&sources[i], m->fd)) {
             trash_missing(m->t, m->report, FAIL_REFUSED, m->path, "a deleted directory of this name (%u:%u, mode %04o%s) was more private "
                           "and was not merged into it; give this one the same owner and permissions, or use --to=PLACE", sources[i].owner,
@@ -368,6 +377,8 @@ static void read_entries(struct merge *m, const struct trash_entry *sources, siz
         if (r)
             failed(m, "", "the deleted directory of this name was not merged into it", r);
     }
+    for (size_t i = 0; m->t->to && i < m->entries.n; i++)
+        m->entries.items[i].was_hidden = false; /* The user has named the destination. */
     if (m->entries.withheld)
         trash_missing(m->t, m->report, FAIL_INCOMPLETE, m->path, "not restored: %" PRIu64 " deleted %s of other users", m->entries.withheld,
                       m->entries.withheld == 1 ? "entry" : "entries");

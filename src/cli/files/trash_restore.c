@@ -131,6 +131,8 @@ static bool restore_entry(struct restoring *r)
             REFUSE(r, FAIL_EXISTS, "a file with that name already exists; use --to=PLACE to restore it elsewhere");
         else if (status == -TC_E_CHANGED)
             REFUSE(r, FAIL_NOT_FOUND, OUTDATED);
+        else if (status == -TC_E_ACCES && !to)
+            REFUSE(r, FAIL_REFUSED, HIDDEN_ADVICE);
         else if (status == -TC_E_NOENT && r->entry->id)
             REFUSE(r, FAIL_NOT_FOUND, "it is not in the trash any more");
         else if (status == -TC_E_NOENT)
@@ -271,10 +273,12 @@ static void restore_path(struct restoring *r)
     else if (r->found.missing > 1 && !t->to)
         parent_is_gone(r);
     else if (r->entry->was_hidden && !t->to)
-        REFUSE(r, FAIL_REFUSED, "it was in a more private directory than the one that has that path now; give that the same owner "
-               "and permissions, or use --to=PLACE");
+        REFUSE(r, FAIL_REFUSED, HIDDEN_ADVICE);
     else
         restored = restore_entry(r);
+    if (r->report.left_private && !r->report.missing) /* The walk names them, unless it may not enter their directories. */
+        REFUSE(r, FAIL_INCOMPLETE, "%" PRIu64 " of its entries stayed in the trash, because their directories were more private when they "
+               "were deleted", r->report.left_private);
     if (restored && !merges && r->report.uncounted) {
         r->report.files = MAX(r->report.files, r->entry->files);
         r->report.bytes = MAX(r->report.bytes, r->entry->bytes);

@@ -20,7 +20,8 @@ enum every { EVERY_HOUR, EVERY_DAY, EVERY_WEEK, EVERY_MONTH };
 #define SNAPSHOT_LIST_REQ(F, S, L)                                                             \
     S(req_ctx, ctx, 1, true)                                                                   \
     F(ino, dir, 2, true)                                                                       \
-    F(u32, after, 3, false) /* for the next page: the last number on the previous one */
+    F(u32, after, 3, false) /* for the next page: the last number on the previous one */        \
+    F(u64, compare, 4, false) /* a view of @dir: instead of a list, return `opened` and `opened_above` for it (14.9) */
 WIRE_DECLARE(snapshot_list_req, SNAPSHOT_LIST_REQ)
 #define SNAPSHOT_ITEM(F, S, L)                                                                 \
     F(u32, k, 1, true)                                                                         \
@@ -48,7 +49,9 @@ WIRE_DECLARE(snapshot_item, SNAPSHOT_ITEM)
     S(dir_settings, settings, 10, false)                                                       \
     F(boolean, approximate, 11, false) /* the snapshot is older than LEVEL_SAFEGUARDS, and these are the last known settings */ \
     F(u64, expiry_horizon, 25, false) /* PROTOCOL 9.9; older servers leave it out */ \
-    F(boolean, knows_locks, 26, false) /* Older servers and mounts, which would ignore a schedule's lock, leave it out. */
+    F(boolean, knows_locks, 26, false) /* Older servers and mounts, which would ignore a schedule's lock, leave it out. */ \
+    F(boolean, opened, 27, false)       /* The path of @dir admits users whom it did not admit in the snapshot ... */ \
+    F(boolean, opened_above, 28, false) /* ... even if @dir itself gets its permissions from there. */
 WIRE_DECLARE(snapshot_list_res, SNAPSHOT_LIST_RES)
 
 /* The snapshots of @dir and of all directories below it, oldest first, and the policy. It needs no session. */

@@ -1092,7 +1092,8 @@ enum trash_op {
     F(boolean, replace, 25, false) /* RESTORE: in place of the file that has the name (16.9); LEVEL_RETENTION */ \
     F(u64, version, 26, false)     /* with replace: this file of a snapshot, instead of an entry of the trash */ \
     F(u64, version_dir, 35, false) /* the view of its directory, if that is not a view of @to; LEVEL_SAFEGUARDS */ \
-    F(boolean, if_latest, 36, false) /* RESTORE: fail with CHANGED if the bucket has had a later version of the name (14.4) */
+    F(boolean, if_latest, 36, false) /* RESTORE: fail with CHANGED if the bucket has had a later version of the name (14.4) */ \
+    F(boolean, if_private, 37, false) /* RESTORE: fail with ACCES, or leave out what is inside, if further users could reach it (14.9) */
 WIRE_DECLARE(trash_req, TRASH_REQ)
 #define TRASH_RES(F, S, L)                                                                     \
     F(u64, ino, 1, false)    /* what came back */                                              \
@@ -1101,7 +1102,8 @@ WIRE_DECLARE(trash_req, TRASH_REQ)
     F(u64, id, 4, false)     /* DROP with a name: the new trash entry */                       \
     F(boolean, newest, 5, false)  /* RESTORE: the newest entry of each name is restored, as from LEVEL_RETENTION on */ \
     F(u64, quotas_lost, 6, false) /* RESTORE: directories restored without their quota, because of QUOTAS_MAX */ \
-    F(u64, protections_lost, 7, false) /* RESTORE: directories that are no longer versioned or write-once (14.4) */
+    F(u64, protections_lost, 7, false) /* RESTORE: directories that are no longer versioned or write-once (14.4) */ \
+    F(u64, left_private, 8, false)     /* RESTORE: entries that stay in the trash because of if_private */
 WIRE_DECLARE(trash_res, TRASH_RES)
 
 #define TRASH_LIST_REQ(F, S, L)                                                                \
@@ -1141,7 +1143,8 @@ WIRE_DECLARE(trash_list_req, TRASH_LIST_REQ)
     F(u32, gid, 21, false)                                                                     \
     F(u64, acl_hash, 22, false)     /* of a directory: XXH3 of its access ACL, or 0 */          \
     F(u64, entered, 23, false)      /* of a directory: as in struct attr */                    \
-    F(u64, lost_from, 24, false)
+    F(u64, lost_from, 24, false)                                                               \
+    F(boolean, was_hidden, 25, false) /* Its directories kept out users whom they admit now (14.9). */
 WIRE_DECLARE(trash_item, TRASH_ITEM)
 #define TRASH_LIST_RES(F, S, L)                                                                \
     L(trash_item, items, 1, false)                                                             \

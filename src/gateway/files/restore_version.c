@@ -7,6 +7,7 @@
  * attributes or a setuid, setgid or sticky bit, if it has to stay private (restore_limits.h), if it has to become a version of its bucket,
  * or if the single step fails.
  */
+#include "common/wire/schedule.h"
 #include "gateway/files/protection.h"
 #include "gateway/files/restore_limits.h"
 #include "gateway/files/versions.h"
@@ -32,7 +33,20 @@ static bool replace_in_place(struct request *rq, const struct pathfs_path *curre
     return pathfs_trash(rq->f, req, files_user(rq), NULL) == 0;
 }
 
-static int replace_by_copy(struct request *rq, const struct path *path, const struct node *version, const struct s3_limits *limits)
+/* Sets @out if the path of the live file @at admits users whom that of its @version kept out (PROTOCOL 14.9). */
+static int was_hidden(struct fiber *f, const struct pathfs_path *at, const struct pathfs_path *version, bool *out)
+{
+    const struct snapshot_list_req req = {.has_ctx = true, .dir = pathfs_parent(at)->ino, .compare = pathfs_parent(version)->ino};
+    struct snapshot_list_res res = {0};
+    const int r = pathfs_decode_reply(f, PATHFS_CALL(f, tc_leader_request, MSG_SNAPSHOT_LIST, &req, pathfs_on_bytes),
+                                      schema_of(MSG_SNAPSHOT_LIST, WIRE_REPLY), &res);
+
+    *out = res.opened && (version->node.mode & (S_IRWXG | S_IRWXO));
+    return r;
+}
+
+static int replace_by_copy(struct request *rq, const struct path *path, const struct node *version, const struct s3_limits *limits,
+                           bool hidden)
 {
     struct pathfs_publication p = {.mtime = &version->mtime, .like = version, .withheld = limits->withheld};
     struct pathfs_temp *temp;
@@ -46,7 +60,8 @@ static int replace_by_copy(struct request *rq, const struct path *path, const st
         return r;
     r = upload_publish(rq, temp, path, NULL, &p);
     if (r == 0)
-        version_respond(rq, p.replaced, replacement_report_withheld(rq, path, json_object()));
+        version_respond(rq, p.replaced,
+                        replacement_report_withheld(rq, path, json_pack("{s:o*}", "permissions_reduced", hidden ? json_true() : NULL)));
     return r;
 }
 
@@ -57,6 +72,7 @@ int files_restore_version(struct request *rq, const struct path *path)
     const struct path *saved;
     struct pathfs_path version, current;
     struct s3_limits limits = {.not_public = true}; /* for a deleted file */
+    bool is_resolved = true, hidden = false;
     int r;
 
     if (!path_parse(name ? name : "", snapshot, &why) || snapshot->n != 1)
@@ -77,15 +93,19 @@ int files_restore_version(struct request *rq, const struct path *path)
     r = files_resolve(rq, path, PATHFS_OPTIONAL, &current);
     if (r < 0) {
         r = failure_is_temporary(r) ? r : files_resolve(rq, path, PATHFS_PARENT, &current);
-        r = r < 0 ? r : replacement_limits_withhold(rq, &current, saved, &limits);
-        return r < 0 ? r : replace_by_copy(rq, path, &version.node, &limits);
+        is_resolved = false;
+    } else {
+        r = upload_check_target(rq->x, &current.node);
+        r = r < 0 || !current.node.ino ? r : replacement_limits_find(rq, &current, &current.node, &limits);
     }
-    r = upload_check_target(rq->x, &current.node);
-    r = r < 0 || !current.node.ino ? r : replacement_limits_find(rq, &current, &current.node, &limits);
     r = r < 0 ? r : replacement_limits_withhold(rq, &current, saved, &limits);
-    if (r < 0 || limits.is_private || limits.withheld_until || (version.node.mode & limits.withheld) ||
+    r = r < 0 ? r : was_hidden(rq->f, &current, &version, &hidden);
+    if (r < 0)
+        return r;
+    limits.withheld |= hidden ? S_IRWXG | S_IRWXO : 0;
+    if (!is_resolved || limits.is_private || limits.withheld_until || (version.node.mode & limits.withheld) ||
         !replace_in_place(rq, &current, &version.node))
-        return r < 0 ? r : replace_by_copy(rq, path, &version.node, &limits);
+        return replace_by_copy(rq, path, &version.node, &limits, hidden);
     exchange_empty(rq->x, 204);
     return 0;
 }

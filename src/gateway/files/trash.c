@@ -140,7 +140,8 @@ static void report_add(json_t *report, const char *key, uint64_t n)
 static int restore(struct request *rq, struct pathfs_name at, const char *name, json_t *report)
 {
     const uint64_t id = flag_restore_id(rq->x);
-    struct trash_req req = {.op = TRASH_RESTORE, .id = id, .dir = at.dir, .to = at.dir, .name = wire_str_of(name), .if_latest = id == 0};
+    struct trash_req req = {.op = TRASH_RESTORE, .id = id, .dir = at.dir, .to = at.dir, .name = wire_str_of(name), .if_latest = id == 0,
+                            .if_private = true};
     size_t mark = fiber_mark(rq->f);
     int r = id ? 0 : find_newest(rq->f, at, &req.id);
 
@@ -154,7 +155,11 @@ static int restore(struct request *rq, struct pathfs_name at, const char *name, 
         more = res.more;
         report_add(report, "protections_lost", res.protections_lost);
         report_add(report, "quotas_lost", res.quotas_lost);
+        report_add(report, "left_private", res.left_private);
     }
+    if (r == -TC_E_ACCES)
+        return exchange_error(rq->x, 409, "was_private", "restrict them again, or use tercet trash restore --to on a mount",
+                              "its directories were more private when it was deleted; nothing was restored");
     if (r == -TC_E_CHANGED && req.if_latest)
         return exchange_error(rq->x, 409, "superseded", "list the file's versions with ?versions, and restore one of them by its ID",
                               "the bucket has had a later version of this file than the one in the trash; nothing was restored");
@@ -249,6 +254,10 @@ int files_restore_deleted(struct request *rq, const struct path *path)
         r = r < 0 ? r : restore(rq, pathfs_last(&p), p.name, report);
         json_object_set_new(report, "href", json_string(fiber_own(rq->f, path_href(path, NULL, false))));
     }
+    if (r == 0 && json_object_get(report, "left_private"))
+        return exchange_error(rq->x, 409, "partly_private", "list its trash with ?removed, and use tercet trash restore --to on a mount",
+                              "the directory was restored without %" PRIu64 " of its entries, because it was more private when some "
+                              "of them were deleted", json_u64(report, "left_private", 0));
     r = r < 0 ? r : complete(rq, path, pathfs_last(&p), &protection);
     if (r == 0)
         version_respond(rq, over, replacement_report_withheld(rq, path, json_incref(report)));

@@ -22,6 +22,7 @@
 
 #include "common/store/kv.h"
 #include "common/wire/groups.h"
+#include "namespace/barrier.h"
 
 #define FSM_SESSION_TTL_MS 10000u /* unless SESSION_OPEN's command.expected names another */
 #define FSM_SEQ_WINDOW 256u /* kept replies per session: watermark < seq <= watermark + window */
@@ -230,6 +231,7 @@ struct fsm_trash {
     struct wire_str name; /* borrowed from the row */
     bool has_deleter, hot_journal;
     struct deleter deleter; /* its name is borrowed too */
+    struct barrier barrier; /* of its directory, when it was deleted */
 };
 bool fsm_trashed(struct fsm *f, uint64_t ino); /* some removed name of it is kept */
 uint64_t fsm_trash_ino(struct fsm *f, uint64_t dir, uint64_t id); /* 0: there is no such entry */

@@ -16,6 +16,7 @@
 
 #include "meta/class/class.h"
 #include "meta/events/early_expiry.h"
+#include "meta/fsm/fsm_barrier.h"
 #include "meta/fsm/fsm_expiry.h"
 #include "meta/snapshot/snapshot_lock.h"
 
@@ -586,6 +587,8 @@ int fsm_snapshot_list(struct fsm *f, struct snapshot_list_req *req, struct wire_
         return -TC_E_NOENT;
     if (!S_ISDIR(dir->mode))
         return -TC_E_NOTDIR;
+    if (req->compare)
+        return io_error_take(f, barrier_compare_view(f, dir, req->compare, a, ret));
     *ret = (struct snapshot_list_res){.dir = req->dir, .has_schedule = d, .next = d ? next_due(&d->s) : 0};
     if (d)
         ret->schedule = d->s;

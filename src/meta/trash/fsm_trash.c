@@ -89,6 +89,7 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
     uint64_t began = f->now, keep, contents = contents_end(f, in);
     bool holds = in->trash.held > 0, one_rule = fsm_level(f) >= LEVEL_RETENTION;
     const bool is_unfinished = one_rule && !how->version && trash_is_unfinished_copy(name, in->mode);
+    bool scratch;
 
     ASSERT(!how->tree && !how->purge && (!in->version || f->io_error)); /* A version has no name in the trash. */
     if (fsm_level(f) < LEVEL_TRASH)
@@ -98,9 +99,10 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
         keep = MAX(keep, trash_retention(f, dir, NULL) * NS_PER_S);
     if (is_unfinished)
         keep = 0;
-    if ((!keep || is_scratch(f, in, how)) && !holds && !how->min_keep) {
+    scratch = is_scratch(f, in, how);
+    if ((!keep || scratch) && !holds && !how->min_keep) {
         f->trash_blocks += trash_blocks(in); /* Another of its names may be in the trash. */
-        if (!how->superseded && !is_unfinished && !(is_scratch(f, in, how) && in->mtime == in->btime))
+        if (!how->superseded && !is_unfinished && !(scratch && in->mtime == in->btime))
             versions_note_unkept(f, dir, in);
         return;
     }
@@ -123,6 +125,7 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
         t.superseded = how->superseded;
         t.version_time = how->version_time;
         t.hot_journal = how->hot_journal;
+        t.barrier = barrier_at(f, dir);
     }
     t.id = ++f->trash_id;
     t.until = MAX(retention_end(f, keep), holds ? contents : 0); /* A directory does not expire before its contents. */
@@ -149,6 +152,8 @@ uint64_t trash_tree(struct fsm *f, struct inode *dir, struct wire_str name, stru
         t.files = below.files;
         t.bytes = below.bytes;
     }
+    if (fsm_level(f) >= LEVEL_POSIX)
+        t.barrier = barrier_at(f, dir);
     set_deleter(f, &t, by);
     trash_put(f, &t);
     hold(f, dir, &t, f->now, dir->mtime);

@@ -12,8 +12,6 @@
  * A listing can also show the trash of a single directory, or the inside of a tree that was deleted whole. Smaller queries tell the leader
  * whether the trash is in use, how large it is, and which inodes it holds.
  */
-#include <xxhash.h>
-
 #include "meta/trash/trash_int.h"
 #include "meta/versions/protected_tree.h"
 #include "namespace/trash_rule.h"
@@ -45,6 +43,7 @@ struct looking {
     uint32_t n_places;
     uint32_t max; /* items */
     struct work_budget budget;
+    struct barrier_cache barriers;
     struct inode room;
 };
 
@@ -332,16 +331,6 @@ static bool is_replaced(struct looking *l, const struct fsm_trash *t)
     return now && now->btime <= t->removed;
 }
 
-static uint64_t acl_hash_of(struct fsm *f, const struct inode *dir)
-{
-    struct kv_value acl = {0};
-    const bool found = dir->xattrs && row_get(f, key_xattr(dir->ino, wire_str_of(ACL_ACCESS)), &acl) == 0;
-    const uint64_t hash = found ? XXH3_64bits(acl.data, acl.len) : 0;
-
-    kv_value_free(&acl);
-    return hash;
-}
-
 static void add(struct looking *l, const struct fsm_trash *t, struct wire_str path, enum trash_access access)
 {
     const struct trash_list_req *req = l->req;
@@ -367,8 +356,9 @@ static void add(struct looking *l, const struct fsm_trash *t, struct wire_str pa
                               .by = s ? copy_str(l->a, wire_str_of(s->shown)) : (struct wire_str){0}, .uid = in->uid, .mtime = in->mtime,
                               .btime = in->btime, .has_deleter = t->has_deleter, .deleter.uid = t->deleter.uid,
                               .superseded = t->superseded, .version_time = t->version_time, .hot_journal = t->hot_journal,
-                              .gid = in->gid, .acl_hash = S_ISDIR(in->mode) ? acl_hash_of(l->f, in) : 0,
+                              .gid = in->gid, .acl_hash = S_ISDIR(in->mode) ? inode_access(l->f, in).acl_hash : 0,
                               .entered = S_ISDIR(in->mode) ? in->entered : 0, .lost_from = in->lost_from};
+    it->was_hidden = barrier_hid_entry(l->f, &l->barriers, fsm_inode_get(l->f, t->dir), t, in, l->user.uid);
     if (!t->superseded && protected_root(l->f, fsm_inode_get(l->f, t->dir))) /* Elsewhere, a later hard link may have set `named`. */
         it->version_time = in->nlink || in->has_lease ? t->removed : in->named; /* It may have changed without a trace. */
     if (t->deleter.user.n)

@@ -8,9 +8,9 @@
  * deleted directory as dead for good, with their former settings. They are assembled where nobody can see
  * them, and the last step gives the topmost its name. Until then the tree stays in the trash, and any later request continues the work.
  *
- * A directory comes back with the newest trash entry of each name, except for stale database journals and what a bucket has since
- * replaced. The other entries move to the trash of the new directory. The helpers that copy an inode, add a name and tell whether a
- * directory is in the trash also serve other code, such as clones.
+ * A directory comes back with the newest trash entry of each name, except for stale database journals, what a bucket has since
+ * replaced, and what was more private. The other entries move to the trash of the new directory. The helpers that copy an inode, add a name
+ * and tell whether a directory is in the trash also serve other code, such as clones.
  */
 #include "meta/class/class.h"
 #include "meta/trash/trash_int.h"
@@ -29,6 +29,7 @@ struct restore {
     struct dslot slot;
     struct fsm_trash t;
     struct work_budget extra; /* for the rows that an entry brings along; it ends a step early */
+    struct barrier_cache barriers;
 };
 
 static void spend_rows(const struct fsm *f, struct restore *r, uint64_t rows)
@@ -188,6 +189,12 @@ static bool is_outdated(struct fsm *f, struct restore *r, const struct inode *di
            (t->superseded || version_follows_in_tree(f, r->to, r->req->name, r->in, dir, t, &r->extra));
 }
 
+/* Whether @dir, or a directory above it, admits users who were kept out when @in was deleted as the entry @t. */
+static bool would_expose(struct fsm *f, struct restore *r, const struct inode *dir, const struct fsm_trash *t, const struct inode *in)
+{
+    return r->req->if_private && barrier_hid_entry(f, &r->barriers, dir, t, in, r->req->uid);
+}
+
 /* The entry @t, which leads to @in, is not restored. It stays in the trash of its directory, which is @dir now. */
 static void part_stays(struct fsm *f, struct inode *dir, const struct fsm_trash *t, struct inode *in)
 {
@@ -231,6 +238,11 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
     }
     back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, old, dir, t) && !is_outdated(f, r, dir, t) &&
            !would_contain_itself(f, in, dir);
+    if (back && (old->left_private || would_expose(f, r, dir, t, in))) { /* No older entry may return under the name of this one. */
+        back = false;
+        old->left_private = true;
+        r->res->left_private++;
+    }
     r->obstacle = back ? obstacle_of(f, in, root) : NULL;
     if (back && !r->obstacle && !parts_fit(f, r, in))
         r->obstacle = in;
@@ -311,6 +323,8 @@ static bool tree_fill(struct fsm *f, struct restore *r)
         }
         if (old->trash.held)
             n += part_fill(f, r, old, dir, trash_step_names(f) - n);
+        if (r->barriers.dir == dir->ino) /* Finding it may have read an ACL for each ancestor. */
+            spend_rows(f, r, dir->xattrs ? BARRIER_DEPTH : 1);
         if (old->trash.held)
             break;
         row_del(f, key_trash(TRASH_PARTS, root->ino, old->ino));
@@ -430,6 +444,8 @@ static int restore_check(struct fsm *f, const struct trash_req *req, struct rest
         return -TC_E_EXIST;
     if (is_named_outdated(f, r))
         return -TC_E_CHANGED;
+    if (would_expose(f, r, r->to, &r->t, r->in))
+        return -TC_E_ACCES;
     if (ns_links_exhausted(&(S_ISDIR(r->in->mode) ? r->to : r->in)->ns, fsm_level(f)))
         return -TC_E_MLINK;
     r->obstacle = obstacle_of(f, r->in, NULL);

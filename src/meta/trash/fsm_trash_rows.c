@@ -21,20 +21,48 @@ struct key key_trash(enum trash_rows rows, uint64_t a, uint64_t b)
 
 /* ---- trash entries ---- */
 
-/* From LEVEL_POSIX, these bits follow the four of the file type. The times of a deleted version follow the other numbers. */
-enum { ROW_TYPE = 15, ROW_VERSION = 16, ROW_HOT_JOURNAL = 32 };
+/* From LEVEL_POSIX, these bits follow the four of the file type. The times of a deleted version and the barrier precede the name. */
+enum { ROW_TYPE = 15, ROW_VERSION = 16, ROW_HOT_JOURNAL = 32, ROW_BARRIER = 64 };
+
+static void barrier_put(struct rowbuf *b, const struct barrier *barrier)
+{
+    put_u8(b, (uint8_t)barrier->n);
+    for (const struct dir_access *dir = barrier->dirs; dir < barrier->dirs + barrier->n; dir++) {
+        put_u8(b, (uint8_t)dir->mode);
+        put_u32(b, dir->uid);
+        put_u32(b, dir->gid);
+        put_u64(b, dir->acl_hash);
+    }
+}
+
+static void barrier_get(struct rowget *g, struct barrier *out)
+{
+    const uint8_t n = get_u8(g);
+
+    g->bad = g->bad || n > BARRIER_DIRS_MAX;
+    out->n = g->bad ? 0 : n;
+    for (struct dir_access *dir = out->dirs; dir < out->dirs + out->n; dir++) {
+        dir->mode = get_u8(g);
+        dir->uid = get_u32(g);
+        dir->gid = get_u32(g);
+        dir->acl_hash = get_u64(g);
+    }
+}
 
 void trash_put(struct fsm *f, const struct fsm_trash *t)
 {
     const uint64_t words[] = {t->ino, t->removed, t->until, t->session, t->files, t->bytes, t->superseded, t->version_time};
-    uint8_t row[2 + sizeof(words) + NAME_LEN_MAX + 1 + 4 + DELETER_NAME_MAX];
+    uint8_t row[2 + sizeof(words) + sizeof(t->barrier) + NAME_LEN_MAX + 1 + 4 + DELETER_NAME_MAX];
     struct rowbuf b = {row, row + sizeof(row), false};
     uint64_t dir = htobe64(t->dir);
 
     put_u8(&b, FSM_FORMAT_VERSION);
-    put_u8(&b, (uint8_t)((t->mode & S_IFMT) >> 12 | (t->superseded ? ROW_VERSION : 0) | (t->hot_journal ? ROW_HOT_JOURNAL : 0)));
+    put_u8(&b, (uint8_t)((t->mode & S_IFMT) >> 12 | (t->superseded ? ROW_VERSION : 0) | (t->hot_journal ? ROW_HOT_JOURNAL : 0) |
+                         (t->barrier.n ? ROW_BARRIER : 0)));
     for (size_t i = 0; i < ARRAY_SIZE(words) - (t->superseded ? 0 : 2); i++)
         put_u64(&b, words[i]);
+    if (t->barrier.n)
+        barrier_put(&b, &t->barrier);
     put_bytes(&b, t->name.p, t->name.n);
     if (t->has_deleter) { /* a name cannot contain a NUL byte */
         put_u8(&b, 0);
@@ -69,6 +97,9 @@ bool trash_decode(struct slice row, struct fsm_trash *ret)
         *words[i] = get_u64(&g);
     ret->superseded = bits & ROW_VERSION ? get_u64(&g) : 0;
     ret->version_time = bits & ROW_VERSION ? get_u64(&g) : 0;
+    ret->barrier.n = 0;
+    if (bits & ROW_BARRIER)
+        barrier_get(&g, &ret->barrier);
     ret->name = (struct wire_str){(const char *)g.p, g.bad ? 0 : (uint32_t)strnlen((const char *)g.p, (size_t)(g.end - g.p))};
     ret->has_deleter = !g.bad && g.p + ret->name.n < g.end;
     ret->deleter = (struct deleter){0};

@@ -9,6 +9,7 @@
 #pragma once
 
 #include "common/base/work.h"
+#include "meta/fsm/fsm_barrier.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/standing.h"
 #include "meta/trash/trash_expiry.h"

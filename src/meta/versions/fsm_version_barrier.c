@@ -3,43 +3,41 @@
  * Keeps a version as private as its directories made it (PROTOCOL 20.7). A noncurrent version is in no directory, and by the time it
  * returns, those on its path may have been deleted and created again with other permissions.
  *
- * The *barrier* of a path is a hash of the top of the bucket, unless that admits everybody, and of the directories on it that admit fewer.
+ * A version records a hash of the barrier (fsm_barrier.h) of its bucket, and of the directories on its path that admit fewer than the top.
  */
+#include "meta/fsm/fsm_barrier.h"
 #include "meta/fsm/standing.h"
 #include "meta/versions/version_rows.h"
 
 #define BARRIER_NONE 1 /* 0 means that the version lost its name below LEVEL_POSIX. */
-#define ADMITS ((uint32_t)(S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH))
 
-static bool acl_get(struct fsm *f, const struct inode *dir, struct kv_value *out)
+static uint64_t hash_add(uint64_t barrier, const struct dir_access *dir)
 {
-    return dir->xattrs && row_get(f, key_xattr(dir->ino, wire_str_of(ACL_ACCESS)), out) == 0;
+    const uint32_t words[] = {htole32(dir->mode & DIR_ADMITS), htole32(dir->uid), htole32(dir->gid)};
+
+    return XXH3_64bits_withSeed(words, sizeof(words), barrier ^ dir->acl_hash) | 2;
 }
 
-/* @top is the top of the bucket, or NULL if its mode does not show whom it admits. */
-static uint64_t barrier_add(struct fsm *f, uint64_t barrier, const struct inode *top, const struct inode *dir)
+/* Whether @dir admits all users whom the @top of the bucket admits. */
+static bool is_as_open(const struct dir_access *top, const struct dir_access *dir)
 {
-    const uint32_t words[] = {htole32(dir->mode & ADMITS), htole32(dir->uid), htole32(dir->gid)};
-    const bool is_like_top = top && !(top->mode & ~dir->mode & ADMITS) && dir->gid == top->gid && (dir->uid == top->uid || top->uid == 0);
-    const bool is_as_open = (dir->mode & ADMITS) == ADMITS || is_like_top;
-    struct kv_value acl = {0};
-
-    if (acl_get(f, dir, &acl) || !is_as_open)
-        barrier = XXH3_64bits_withSeed(acl.data, acl.len, XXH3_64bits_withSeed(words, sizeof(words), barrier)) | 2;
-    kv_value_free(&acl);
-    return barrier;
+    return dir_access_is_open(dir) || (!top->acl_hash && !dir->acl_hash && !(top->mode & ~dir->mode & DIR_ADMITS) && dir->gid == top->gid &&
+                                       (dir->uid == top->uid || top->uid == 0));
 }
 
 /* The length of a key limits the depth. @out_newest is the time at which the youngest directory below @root was created. */
 static uint64_t barrier_of(struct fsm *f, const struct inode *root, const struct inode *dir, uint64_t *out_newest)
 {
-    struct kv_value acl = {0};
-    const struct inode *top = acl_get(f, root, &acl) ? NULL : root;
-    uint64_t barrier = barrier_add(f, BARRIER_NONE, NULL, root);
+    const struct barrier above = barrier_at(f, root);
+    const struct dir_access top = inode_access(f, root);
+    uint64_t barrier = BARRIER_NONE;
 
-    kv_value_free(&acl);
+    for (uint32_t i = 0; i < above.n; i++)
+        barrier = hash_add(barrier, &above.dirs[i]);
     for (*out_newest = 0; dir && dir != root; dir = dir_above(f, dir, ANCESTRY_LINKED)) {
-        barrier = barrier_add(f, barrier, top, dir);
+        const struct dir_access access = inode_access(f, dir);
+
+        barrier = is_as_open(&top, &access) ? barrier : hash_add(barrier, &access);
         *out_newest = MAX(*out_newest, dir->btime);
     }
     return barrier;

@@ -242,7 +242,7 @@ def replaced_directories(s):
     os.unlink(d + '/opened/file')
     os.chmod(d + '/opened', 0o755)
 
-    assert 'more private' not in tercet('versions', d + '/opened/file', '--restore=saved') and mode(d + '/opened/file') == 0o644
+    assert 'more private' in tercet('versions', d + '/opened/file', '--restore=saved') and mode(d + '/opened/file') == 0o600
     os.chown(d + '/unlisted', 1000, 1000)
     refused('more private', 'trash', 'restore', d + '/unlisted')
     for options in ['--dry-run'], []:

@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements fsm_barrier.h. */
+#include "meta/fsm/fsm_barrier.h"
+
+#include <xxhash.h>
+
+#include "meta/fsm/standing.h"
+#include "meta/snapshot/snapshot.h"
+#include "namespace/acl.h"
+#include "namespace/lineage.h"
+
+struct dir_access inode_access(struct fsm *f, const struct inode *dir)
+{
+    struct dir_access access = {.mode = dir->mode, .uid = dir->uid, .gid = dir->gid};
+    struct kv_value acl = {0};
+
+    if (dir->xattrs && row_get(f, key_xattr(dir->ino, wire_str_of(ACL_ACCESS)), &acl) == 0)
+        access.acl_hash = XXH3_64bits(acl.data, acl.len);
+    kv_value_free(&acl);
+    return access;
+}
+
+static void add_path(struct fsm *f, struct barrier *b, const struct inode *dir, unsigned depth)
+{
+    for (; dir && depth < BARRIER_DEPTH; dir = dir_above(f, dir, ANCESTRY_FORMER), depth++)
+        barrier_add(b, inode_access(f, dir));
+}
+
+struct barrier barrier_at(struct fsm *f, const struct inode *dir)
+{
+    struct barrier b = {0};
+
+    add_path(f, &b, dir, 0);
+    return b;
+}
+
+bool barrier_hid_entry(struct fsm *f, struct barrier_cache *cache, const struct inode *dir, const struct fsm_trash *t,
+                       const struct inode *in, uint32_t caller)
+{
+    struct barrier now;
+
+    if (!t->barrier.n || !dir || !(in->mode & (S_IRWXG | S_IRWXO)))
+        return false;
+    if (cache->dir != dir->ino)
+        *cache = (struct barrier_cache){dir->ino, barrier_at(f, dir)};
+    if (!barrier_is_lost(&t->barrier, &cache->barrier, caller))
+        return false;
+    now = (struct barrier){0};
+    if (S_ISDIR(in->mode))
+        barrier_add(&now, inode_access(f, in));
+    for (uint32_t i = 0; i < cache->barrier.n; i++)
+        barrier_add(&now, cache->barrier.dirs[i]);
+    return barrier_is_lost(&t->barrier, &now, caller);
+}
+
+/* The present ancestors stand in for those of a snapshot that has no record of them. */
+static int add_recorded(struct fsm *f, struct barrier *b, uint64_t view, unsigned depth, struct wire_arena *a)
+{
+    struct lineage above = {0};
+    struct wire_bin encoded;
+    int r = lineage_recorded(f, view, a, &encoded);
+
+    if (r == -TC_E_NODATA) {
+        const struct inode *root = fsm_inode_get(f, view_true_ino(f, view));
+
+        add_path(f, b, root ? dir_above(f, root, ANCESTRY_FORMER) : NULL, depth);
+        return 0;
+    }
+    r = r != 0 ? r : lineage_decode(slice_of(encoded.p, encoded.n), &above);
+    for (uint32_t i = 0; r == 0 && i < above.n && depth + i < BARRIER_DEPTH; i++) {
+        const struct ancestor *dir = &above.items[i];
+
+        barrier_add(b, (struct dir_access){dir->mode, dir->uid, dir->gid, dir->acl.n ? XXH3_64bits(dir->acl.p, dir->acl.n) : 0});
+    }
+    lineage_fini(&above);
+    return r;
+}
+
+static int add_saved_path(struct fsm *f, struct barrier *b, const struct inode *view, struct wire_arena *a)
+{
+    const uint64_t root = view_snapshot(f, view->ino)->dir;
+
+    for (unsigned depth = 0; view && depth < BARRIER_DEPTH; depth++) {
+        barrier_add(b, inode_access(f, view));
+        if (ino_count(view->ino) == ino_count(root))
+            return add_recorded(f, b, view->ino, depth + 1, a);
+        view = fsm_inode_get(f, view_beside(view->ino, view->parent));
+    }
+    return view ? 0 : -TC_E_NOENT;
+}
+
+int barrier_compare_view(struct fsm *f, const struct inode *dir, uint64_t view, struct wire_arena *a, struct snapshot_list_res *out)
+{
+    struct barrier then = {0}, now = barrier_at(f, dir), rolled_back = {0};
+    const struct inode *saved;
+    int r;
+
+    if (!ino_is_view(view) || ino_count(view) != ino_count(dir->ino))
+        return -TC_E_INVAL;
+    saved = view_snapshot(f, view) ? fsm_inode_get(f, view) : NULL;
+    r = saved && S_ISDIR(saved->mode) ? add_saved_path(f, &then, saved, a) : -TC_E_NOENT;
+    if (r != 0)
+        return r;
+    barrier_add(&rolled_back, inode_access(f, saved));
+    add_path(f, &rolled_back, dir_above(f, dir, ANCESTRY_FORMER), 1);
+    *out = (struct snapshot_list_res){.dir = dir->ino, .eof = true, .opened = barrier_is_lost(&then, &now, 0),
+                                      .opened_above = barrier_is_lost(&then, &rolled_back, 0)};
+    return 0;
+}

@@ -1,0 +1,154 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that no restore in place exposes a file whose directories have been opened to further users since it was saved."""
+import json
+import os
+import stat
+import subprocess
+
+import suite
+from callers import tercet, tercet_as
+from cluster import Cluster, need_fuse, need_root, program, read
+from gateway import Gateway
+
+suite.declare('ram')
+
+GUEST = {'user': 2000, 'group': 2000, 'extra_groups': []}
+# Each keeps the guest out of a/b while a secret is saved there, and lets the guest in afterwards.
+OPENINGS = {
+    'mode': ('chmod 700 a/b', 'chmod 755 a/b'),
+    'ancestor': ('chmod 700 a', 'chmod 755 a'),
+    'group': ('chmod 750 a', 'chgrp 2000 a'),
+    'owner': ('chmod 700 a', 'chown 2000 a'),
+    'acl': ('chmod 750 a', 'setfacl -m u:2000:rx a'),
+    'move': ('mv a was; mkdir -m700 p; mv was p/a; ln -s p/a a', 'rm a; mv p/a a'),
+    'rollback': ('mkdir .snapshots/open; chmod 700 a', '"$TERCET" snapshot restore . open'),
+}
+
+
+def guest_reads(path):
+    return subprocess.run(['cat', path], **GUEST, capture_output=True, check=False).returncode == 0
+
+
+def mode(path):
+    return stat.S_IMODE(os.stat(path).st_mode)
+
+
+def refused(*arguments):
+    said = tercet(*arguments, status=1)
+    assert 'more private' in said, said
+    return said
+
+
+class Site:
+    def __init__(self, c):
+        os.chmod(c.dir, 0o755)
+        self.files = Gateway(c)
+        self.files.start_healthy()
+        self.root = c.mount().path
+
+    def run(self, name, script):
+        """Runs @script in the directory @name, which it returns."""
+        os.makedirs(d := f'{self.root}/{name}', exist_ok=True)
+        subprocess.run(['sh', '-ec', 'umask 022; ' + script], cwd=d, check=True, stdout=subprocess.DEVNULL,
+                       env=os.environ | {'TERCET': program('tercet')})
+        return d
+
+    def post(self, path):
+        status, _, body = self.files.request('POST', '/files' + path.removeprefix(self.root))
+        return status, json.loads(body or '{}')
+
+
+def from_the_trash(s):
+    for name, (close, reopen) in OPENINGS.items():
+        d = s.run('trash-' + name, f'mkdir -p a/b; {close}; echo secret >a/b/f; rm a/b/f; {reopen}')
+        for arguments in ('trash', 'restore', d + '/a/b/f'), ('trash', 'restore', d + '/a'), ('versions', d + '/a/b/f', '--restore=now'):
+            refused(*arguments)
+        status, body = s.post(d + '/a/b/f?restore')
+        assert (status, body['error']) == (409, 'was_private') and not os.listdir(d + '/a/b'), (name, body)
+        tercet('trash', 'restore', d + '/a/b/f', f'--to={d}/a/b/f')
+        assert guest_reads(d + '/a/b/f'), name
+
+    for name, change in {'closed-again': 'chmod 755 a; chmod 750 a', 'narrowed': 'chmod 700 a', 'renamed': 'mv a/b a/c; mv a/c a/b',
+                         'other-guard': 'chmod 755 a; chmod 750 a/b', 'writable': 'chmod g+w a'}.items():
+        d = s.run('trash-' + name, f'mkdir -p a/b; chmod 750 a; echo secret >a/b/f; rm a/b/f; {change}')
+        tercet('trash', 'restore', d + '/a/b/f')
+        assert mode(d + '/a/b/f') == 0o644, name
+    print('ok: a deleted file returns to its path only if that is as private as it was')
+
+
+def in_deleted_trees(s):
+    script = ('mkdir -p a/b; chmod 700 a; echo older >a/b/f; chmod 600 a/b/f; rm a/b/f; echo secret >a/b/f; echo own >a/b/key; '
+              'chmod 600 a/b/key; rm a/b/f a/b/key; chmod 755 a; echo public >a/b/g; rm -r a')
+    d = s.run('tree', script)
+    assert d + '/a/b/f: not restored' in refused('trash', 'restore', d + '/a')
+    assert sorted(os.listdir(d + '/a/b')) == ['g', 'key']
+    os.chmod(d + '/a', 0o700)
+    tercet('trash', 'restore', d + '/a')
+    assert read(d + '/a/b/f') == 'secret\n'
+
+    d = s.run('tree-by-gateway', script)
+    status, body = s.post(d + '/a?restore')
+    assert (status, body['error']) == (409, 'partly_private') and sorted(os.listdir(d + '/a/b')) == ['g', 'key'], body
+
+    d = s.run('tree-elsewhere', script)
+    tercet('trash', 'restore', d + '/a', f'--to={d}/new')
+    assert read(d + '/new/b/f') == 'secret\n'
+
+    d = s.run('whole', 'mkdir -p a/b; chmod 700 a; echo secret >a/b/f')
+    assert s.files.ask('DELETE', '/files/whole/a/b?recursive') == 204
+    os.chmod(d + '/a', 0o755)
+    for path in '/a/b', '/a':
+        refused('trash', 'restore', d + path)
+    os.mkdir(d + '/a/b', 0o755)
+    for path in '/a/b/f', '/a/b', '/a':
+        refused('trash', 'restore', d + path)
+    assert not os.listdir(d + '/a/b')
+    print('ok: a tree returns without what was deleted while it was private')
+
+
+def from_snapshots(s):
+    for name, (close, reopen) in OPENINGS.items():
+        d = s.run('saved-' + name, f'mkdir -p a/b; {close}; echo secret | tee a/b/f >a/b/g; mkdir a/b/.snapshots/s; '
+                                   f'rm a/b/f; echo public >a/b/g; {reopen}')
+        assert 'more private' in tercet('versions', d + '/a/b/f', '--restore=s'), name
+        assert s.post(d + '/a/b/g?version=s')[1] == {'permissions_reduced': True}, name
+        for path in d + '/a/b/f', d + '/a/b/g':
+            assert read(path) == 'secret\n' and not guest_reads(path), name
+            os.unlink(path)
+        for options in ['--dry-run'], [], []:
+            said = tercet('snapshot', 'restore', d + '/a/b', 's', *options, status=0 if name == 'mode' else 1)
+            assert name == 'mode' or 'a directory above it' in said, said
+        assert mode(d + '/a/b/f') == 0o644 and not guest_reads(d + '/a/b/f'), name
+        os.chmod(d + '/a/b', mode(d + '/a/b/.snapshots/s'))
+        tercet('snapshot', 'restore', d + '/a/b', 's', status=0)
+
+    d = s.run('unchanged', 'mkdir -p a/b; chmod 750 a; echo secret >a/b/f; mkdir .snapshots/s; rm a/b/f; chmod 700 a')
+    assert 'more private' not in tercet('versions', d + '/a/b/f', '--restore=s') and mode(d + '/a/b/f') == 0o644
+    print('ok: a file from a snapshot is closed to other users if its path has been opened')
+
+
+def by_a_user(s):
+    """The owner of the tree cannot make the directory as private as it was, so nothing returns to it."""
+    for name, setup in {'foreign': 'chown 1001:1000 a; chmod 770 a', 'setgid': 'chown 1000:3000 a; chmod 2770 a'}.items():
+        d = s.run('user-' + name, f'mkdir a; echo secret >a/f; chown -R 1000:1000 .; {setup}; mkdir .snapshots/s; rm a/f; chmod o+rx a')
+        before = mode(d + '/a')
+        for options in ['--dry-run'], []:
+            result = tercet_as(1000, 'snapshot', 'restore', d, 's', *options, capture_output=True)
+            assert result.returncode == 1 and 'a: is more open' in result.stderr, result
+        assert not os.listdir(d + '/a') and mode(d + '/a') == before, name
+    print('ok: a rollback leaves a directory alone that it cannot make private')
+
+
+def main():
+    need_fuse()
+    need_root('acting as other users')
+    with Cluster(1, 3, cluster_conf='pg_count=16') as c:
+        c.start()
+        site = Site(c)
+        for step in suite.chosen(from_the_trash, in_deleted_trees, from_snapshots, by_a_user):
+            step(site)
+
+
+if __name__ == '__main__':
+    main()
