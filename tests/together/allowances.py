@@ -106,6 +106,12 @@ WITHHELD_FROM_GRANTS = Allowance(
     reason='The content may have been private, so the restore would publish it. An inode records all its absences as one interval '
            '(docs/internals/DISK_FORMAT.md, "Restoring S3 objects").')
 
+OPENED_DIRECTORIES = Allowance(
+    what='If the private directories on the path of a deleted file or a snapshot have changed since, a restore in place may refuse it, '
+         'or close it to other users, and say so. It has to if one of the users could otherwise reach the file for the first time.',
+    reason='The servers do not know who belongs to which group, and a rollback deletes files while their directories are closed '
+           '(PROTOCOL 14.9).')
+
 SHORT_LIVED = Allowance(
     what='The trash need not keep an empty file, or content that was rewritten, if that has existed for less than two seconds.',
     reason='Lock files and files that are rewritten in a loop would otherwise fill it (PROTOCOL 14.1, 16.6).')

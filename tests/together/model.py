@@ -49,6 +49,7 @@ class Node:
     origin_inode: int | None = None     # and its inode number at that time
     origin_quota: Quota | None = None   # and its quota
     sharing: int = 0                # an upper bound on the copies that its data has been shared through
+    barrier_above: frozenset | None = None      # of the top of a snapshot, when that was taken (barriers.py)
 
     def inherited_xattrs(self):
         """The attributes that an upload over this file keeps."""
@@ -113,6 +114,8 @@ class Deleted:
     data: bytes = b''           # the content at the time of the deletion
     one_of: tuple = ()          # pairs of a directory and an entry, including this one, of which the trash has to keep one
     name_unsure: bool = False   # a rollback may have deleted it under another name
+    barrier: frozenset | None = None    # of its directory at the time of the deletion, if that is certain (barriers.py)
+    barriers: frozenset = frozenset()   # all that its directory has had since just before the deletion
 
     def __post_init__(self):
         self.data = self.node.data
@@ -134,6 +137,7 @@ class Model:
         self.root = Node(DIRECTORY, 0o777)
         self.deleted_open = {}      # of each deleted file that is still open: its Charge, or None if it was below no quota
         self.locked = {}            # of each name in the write-once directory: how it was locked, and its content
+        self.barriers = {}          # of each live or deleted directory, as of the previous step
 
     def trail(self, path):
         """The nodes from the root to @path. The last is None if the path does not exist."""

@@ -15,6 +15,7 @@ import time
 import traceback
 
 import allowances
+import barriers
 from model import DIRECTORY, FILE, ROOT, USERS, Deleted, Model, Node, join
 from rig import AMPLE, PATIENCE
 from system import acting_as
@@ -269,6 +270,7 @@ class Run:
 
     def take_notes(self):
         now, nearly_full = time.monotonic(), self.rig.free_space() < AMPLE
+        barriers.take_note(self.model)
         live = self.model.root.links()
         self.first_seen = {node: self.first_seen.get(node, now) for node in live}
         if allowances.NEWS_OF_FREE_SPACE.covers(self.nearly_full and not nearly_full):

@@ -7,6 +7,7 @@ import stat
 import subprocess
 
 import allowances
+import barriers
 from compare import KIND_OF, read_xattrs, same_tree
 from model import DIRECTORY, FILE, MOST_NODES, ROOT, SNAPSHOTS, Charge, Deleted, Node, join, usage_of
 from run import step
@@ -16,6 +17,7 @@ from system import acting_as
 from verdict import Refused, expect, require
 
 SPARE_SUFFIX = '.before-restore'   # of an entry that has to make way before it can be deleted
+CLOSED_TOP = 'a directory above it was more private'
 
 
 def command(run, user, *args):
@@ -49,6 +51,7 @@ class Rollback:
         self.old, self.wanted = dict(self.top.walk()), dict(snapshot.walk())
         self.children = [(node, dict(node.children)) for node in self.top.links() if node.kind == DIRECTORY]
         self.no_room_for_both = self.exceeds(*self.top.links(), *self.model.deleted_open)
+        self.barriers = snapshot.barrier_above, barriers.barrier_above(self.model, path) | barriers.barrier_of([snapshot])
         self.obstacles, self.tight = self.find_obstacles(), self.is_tight()
 
     # What may go wrong
@@ -90,6 +93,7 @@ class Rollback:
         quotas = [saved for directory, _, saved in self.quotas() if saved is not self.snapshot]
         shared = any(node.kind != DIRECTORY for one in quotas for other in quotas if one not in other.links() and other not in one.links()
                      for node in one.links() & other.links())
+        words += [CLOSED_TOP] * allowances.OPENED_DIRECTORIES.covers(self.barriers[0] - self.barriers[1])
         return words + ['between two quotas'] * shared
 
     def check_verdict(self, plan, report):
@@ -180,6 +184,10 @@ class Rollback:
         now, different, reported = dict(self.top.walk()), set(self.differences(report['reasons'])), report['reasons']
         if any('would exceed' in reason for reason in reported.values()):
             return expect(now == self.old, 'a rollback that was refused changed something', report)
+        expect(not (report['restored'] and barriers.exposes(*self.barriers) and self.top.mode & 0o077), 'a rollback has exposed files',
+               report)
+        if CLOSED_TOP in reported.get('', ''):      # That excuses nothing below it.
+            different, reported = different - {''}, {path: reason for path, reason in reported.items() if path}
         for path in different:
             extra = path not in self.wanted and any(is_at_or_below(other, path) for other in reported)
             waits = reported and path in now and path not in self.wanted and any(
@@ -211,6 +219,7 @@ def roll_back(run, mount, user, path, name):
     rollback.adopt_trash()
     rollback.adopt_quotas(report)
     rollback.check_result(report)
+    barriers.take_note(model)
     same_tree(where, top, model.root.links())
     same_tree(join(where, SNAPSHOTS, report['undo_snapshot']), present)
     if any(node.quota or node.origin_quota for node in [*rollback.old.values(), *rollback.wanted.values()]):

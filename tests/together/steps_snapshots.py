@@ -3,6 +3,7 @@
 import os
 
 import allowances
+import barriers
 from bucket import PUBLIC
 from compare import same_tree
 from model import DIRECTORY, FILE, MOST_NODES, SNAPSHOTS, join, usage_of
@@ -72,12 +73,19 @@ def restore_version(run, mount, source):
     size, entries = len(version.data), 1
     in_place = run.model.parent(source).origin_inode in (None, parent.inode) and version.sharing < DEEPEST_COPY
     in_place = in_place and read_access(run.at(mount, source)).s3_acl != PUBLIC     # A copy may have to lose that (PROTOCOL 16.9).
-    if in_place and current and len(run.model.names_of(current)) == 1 and not run.is_open(current):
+    trail = run.model.trail(source)[:-1]
+    saved = trail[trail.index(run.model.find(join(directory, SNAPSHOTS, name))):]
+    then, now = saved[0].barrier_above | barriers.barrier_of(saved), barriers.barrier_above(run.model, path)
+    if in_place and then <= now and current and len(run.model.names_of(current)) == 1 and not run.is_open(current):
         size, entries = size - len(current.data), 0
     excuses = ['quota'] if run.quota_errors([path], size, entries) else []
-    run.tercet('versions', run.at(mount, path), '--restore=' + name, may_say=excuses)
+    closed = 'more private' in run.tercet('versions', run.at(mount, path), '--restore=' + name, may_say=excuses)
     if current and os.lstat(run.at(mount, path)).st_ino == current.inode:
         return expect(current.data == version.data, 'a version was not restored', source)
+    expect(allowances.OPENED_DIRECTORIES.covers(then - now) if closed else not barriers.exposes(then, now),
+           'a version was closed for no reason' if closed else 'a restore has exposed a version', (source, then, now))
     if current:
         run.delete(path)
-    same_tree(run.at(mount, path), run.model.attach(path, version.copy()), run.model.root.links())
+    restored = run.model.attach(path, version.copy())
+    restored.mode &= ~0o077 if closed else ~0
+    same_tree(run.at(mount, path), restored, run.model.root.links())

@@ -9,6 +9,7 @@ import subprocess
 import time
 
 import allowances
+import barriers
 from compare import KIND_OF, read_file, read_xattrs, same_tree
 from model import DIRECTORY, FILE, MOST_NODES, READ, ROOT, SEARCH, WRITE, Deleted, join
 from run import ALWAYS, SURELY_KEPT, eventually, step
@@ -34,6 +35,11 @@ def entries_at(model, path, surely=False):
     return pairs
 
 
+def must_return(entry, child):
+    """Whether @child returns with the deleted directory @entry, unless the restore reports it."""
+    return child.required and (child.step == entry.step or not entry.whole)
+
+
 def identify(path, candidates, siblings=()):
     """Find the trash entry among @candidates that came back as @path, and likewise for everything below it.
 
@@ -48,7 +54,7 @@ def identify(path, candidates, siblings=()):
             continue
         if node.kind == DIRECTORY:
             names, sources = os.listdir(path), [node] + [other for other in siblings if other is not node]
-            if any(child.required and child.name not in names and (child.step == entry.step or not entry.whole) for child in node.trash):
+            if any(must_return(entry, child) and child.name not in names and len(child.barriers) <= 1 for child in node.trash):
                 continue
             choices = [entries_of(sources, name) for name in names]
             below = [identify(path + '/' + name, pairs, deleted_directories(pairs)) for name, pairs in zip(names, choices)]
@@ -85,8 +91,8 @@ def add_place(run, path, version, places):
         entry.required, entry.one_of = False, tuple(places) if required else ()
 
 
-def take_restored(run, mount, path, candidates, siblings=()):
-    """One of @candidates has been restored as @path. Find out which, and update the model."""
+def take_restored(run, mount, path, candidates, siblings=(), caller=None, reported=()):
+    """One of @candidates has been restored as @path. Find out which, and update the model. With a @caller, it was restored in place."""
     restored = identify(run.at(mount, path), candidates, siblings)
     expect(restored, 'the trash restored something else', '%s, of %d bytes, is none of %s' % (
         path, os.lstat(run.at(mount, path)).st_size,
@@ -97,17 +103,27 @@ def take_restored(run, mount, path, candidates, siblings=()):
             other.required &= not (where != run.at(mount, path) and other.name == entry.name and other.node.kind == DIRECTORY)
         name = os.path.relpath(where, run.at(mount, ''))
         adopt(where, run.model.attach(name, entry.node))
+        now = barriers.barrier_above(run.model, name) | barriers.barrier_of([entry.node] * (entry.node.kind == DIRECTORY))
+        expect(not (caller and entry.barrier and entry.node.mode & 0o077 and barriers.exposes(entry.barrier, now, caller)),
+               'the trash has exposed a file', '%s from step %d' % (name, entry.step))
         for writers, version, places in run.late_versions.get(entry.node, ()):
             if allowances.LATE_VERSION.covers(writers - {mount}):
                 add_place(run, name, version, places)
-    for _, _, entry in restored:
+    for where, _, entry in restored:
         run.late_versions.pop(entry.node, None)
+        left = {join(os.path.relpath(where, run.at(mount, '')), child.name) for child in entry.node.trash
+                if must_return(entry, child) and child.name not in entry.node.children}
+        expect(left <= set(reported), 'a restore silently left something out', left)
 
 
 def quota_refusals(model, path, entries):
     """The messages with which quotas may refuse to restore one of @entries as @path."""
     crosses = any(model.straddles_quotas(entry.node, path) for entry in entries)
     return ['quota'] * model.may_exceed_by_restoring(path, entries) + ['cross-device'] * allowances.RESTORE_ACROSS_QUOTAS.covers(crosses)
+
+
+def privacy_refusals(model, path, entries):
+    return ['more private'] * allowances.OPENED_DIRECTORIES.covers(barriers.may_be_hidden(model, path, entries))
 
 
 def compare(run, mount, path):
@@ -130,6 +146,7 @@ def restore(run, mount, user, source, path):
         user = ROOT
     excuses = quota_refusals(model, path, [entry for _, entry in pairs])
     excuses += [] if candidates[-1].required else ['not in the trash']
+    excuses += privacy_refusals(model, path, [entry for _, entry in pairs]) if source == path else []
     elsewhere = ['--to=' + run.at(mount, path)] if source != path else []
     restore_as(run, mount, path, pairs, run.at(mount, source), *elsewhere, user=user, excuses=excuses)
 
@@ -137,16 +154,19 @@ def restore(run, mount, user, source, path):
 def restore_as(run, mount, path, pairs, *arguments, user=ROOT, excuses=()):
     """Restore one of @pairs as @path. Files of earlier directories of the same paths follow one by one, as far as quotas admit them."""
     result = run.rig.tercet_as(user, 'trash', 'restore', *arguments)
-    refused = re.findall(r'^tercet trash: (\S+): not restored: (.*)', result.stdout, re.M) if 'Only partly' in result.stdout else []
+    refused = re.findall(r'^tercet trash: (\S+): (not restored: .*|.* not merged .*)', result.stdout, re.M)
+    refused = [(os.path.relpath(where, run.at(mount, '')), reason) for where, reason in refused if 'Only partly' in result.stdout]
+    in_place = not any(argument.startswith('--to') for argument in arguments)
     for words in excuses if result.returncode and not refused else ():
         if words in result.stdout.lower():
             expect(not os.path.lexists(run.at(mount, path)), 'a refused restore left something', path)
             raise Refused(words)
     expect(result.returncode == bool(refused), 'tercet trash failed', result.stdout)
-    take_restored(run, mount, path, pairs)
+    take_restored(run, mount, path, pairs, caller=user if in_place else None, reported=dict(refused))
     for where, reason in refused:
-        where = os.path.relpath(where, run.at(mount, ''))
-        possible = quota_refusals(run.model, where, [entry for _, entry in entries_at(run.model, where)])
+        entries = [entry for _, entry in entries_at(run.model, where)]
+        possible = quota_refusals(run.model, where, entries)
+        possible += privacy_refusals(run.model, where, entries) if in_place or 'not merged' in reason else []
         expect(any(words in reason.lower() for words in possible), 'a restore left something out for no reason', result.stdout)
     compare(run, mount, path)
 
@@ -178,7 +198,7 @@ def restore_contents(run, mount, path):
         for name in sorted(os.listdir(run.at(mount, where))):
             pairs, child = entries_of(sources, name), directory.children.get(name)
             if not child:
-                take_restored(run, mount, join(where, name), pairs, deleted_directories(pairs))
+                take_restored(run, mount, join(where, name), pairs, deleted_directories(pairs), ROOT, missing)
             elif child.kind == DIRECTORY:
                 merge(join(where, name), child, deleted_directories(pairs))
             for _, entry in pairs:      # The command may have emptied and dropped it.
@@ -197,6 +217,7 @@ def restore_contents(run, mount, path):
         else:
             excuses = ['the name is in use'] if model.find(where) else quota_refusals(model, where, deleted[where])
             excuses *= bool(deleted[where])
+        excuses += privacy_refusals(model, where.removeprefix('.'), deleted[where]) if 'more private' in reason else []
         expect(any(words in reason for words in excuses), 'a restore left something out for no reason', '%s: %s' % (where, reason))
     for _, entry in earlier:
         entry.required &= entry.node.kind != DIRECTORY
