@@ -34,6 +34,13 @@ struct barrier barrier_at(struct fsm *f, const struct inode *dir)
     return b;
 }
 
+bool fsm_is_behind_barrier(struct fsm *f, uint64_t ino)
+{
+    const struct inode *dir = fsm_inode_get(f, ino);
+
+    return io_error_take(f, dir && S_ISDIR(dir->mode) && barrier_at(f, dir).n > 0) > 0;
+}
+
 bool barrier_hid_entry(struct fsm *f, struct barrier_cache *cache, const struct inode *dir, const struct fsm_trash *t,
                        const struct inode *in, uint32_t caller)
 {
