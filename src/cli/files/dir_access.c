@@ -7,20 +7,19 @@
 #include <sys/stat.h>
 #include <sys/xattr.h>
 #include <unistd.h>
-#include <xxhash.h>
 
 #include "cli/mount/mount_request.h"
 #include "namespace/acl.h"
 
 static bool access_read(const char *path, struct dir_access *out)
 {
-    static char acl[XATTR_SIZE_MAX];
+    static uint8_t acl[XATTR_SIZE_MAX];
     const ssize_t n = getxattr(path, ACL_ACCESS, acl, sizeof acl);
     struct stat st;
 
     if ((n < 0 && errno != ENODATA && errno != EOPNOTSUPP) || stat(path, &st) < 0)
         return false;
-    *out = (struct dir_access){.mode = st.st_mode, .uid = st.st_uid, .gid = st.st_gid, .acl_hash = n > 0 ? XXH3_64bits(acl, (size_t)n) : 0};
+    *out = dir_access_make(st.st_mode, st.st_uid, st.st_gid, (struct wire_bin){acl, n > 0 ? (uint32_t)n : 0});
     return true;
 }
 

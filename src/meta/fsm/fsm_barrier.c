@@ -2,8 +2,6 @@
 /* Implements fsm_barrier.h. */
 #include "meta/fsm/fsm_barrier.h"
 
-#include <xxhash.h>
-
 #include "meta/fsm/standing.h"
 #include "meta/snapshot/snapshot.h"
 #include "namespace/acl.h"
@@ -11,19 +9,21 @@
 
 struct dir_access inode_access(struct fsm *f, const struct inode *dir)
 {
-    struct dir_access access = {.mode = dir->mode, .uid = dir->uid, .gid = dir->gid};
     struct kv_value acl = {0};
+    const bool has_acl = dir->xattrs && row_get(f, key_xattr(dir->ino, wire_str_of(ACL_ACCESS)), &acl) == 0;
+    const struct dir_access access = dir_access_make(dir->mode, dir->uid, dir->gid,
+                                                     (struct wire_bin){acl.data, has_acl ? (uint32_t)acl.len : 0});
 
-    if (dir->xattrs && row_get(f, key_xattr(dir->ino, wire_str_of(ACL_ACCESS)), &acl) == 0)
-        access.acl_hash = XXH3_64bits(acl.data, acl.len);
     kv_value_free(&acl);
     return access;
 }
 
 static void add_path(struct fsm *f, struct barrier *b, const struct inode *dir, unsigned depth)
 {
-    for (; dir && depth < BARRIER_DEPTH; dir = dir_above(f, dir, ANCESTRY_FORMER), depth++)
-        barrier_add(b, inode_access(f, dir));
+    for (; dir && depth < BARRIER_DEPTH; dir = dir_above(f, dir, ANCESTRY_FORMER), depth++) {
+        if (dir->xattrs || (dir->mode & DIR_ADMITS) != DIR_ADMITS)
+            barrier_add(b, inode_access(f, dir));
+    }
 }
 
 struct barrier barrier_at(struct fsm *f, const struct inode *dir)
@@ -77,7 +77,7 @@ static int add_recorded(struct fsm *f, struct barrier *b, uint64_t view, unsigne
     for (uint32_t i = 0; r == 0 && i < above.n && depth + i < BARRIER_DEPTH; i++) {
         const struct ancestor *dir = &above.items[i];
 
-        barrier_add(b, (struct dir_access){dir->mode, dir->uid, dir->gid, dir->acl.n ? XXH3_64bits(dir->acl.p, dir->acl.n) : 0});
+        barrier_add(b, dir_access_make(dir->mode, dir->uid, dir->gid, dir->acl));
     }
     lineage_fini(&above);
     return r;

@@ -23,6 +23,7 @@ struct key key_trash(enum trash_rows rows, uint64_t a, uint64_t b)
 
 /* From LEVEL_POSIX, these bits follow the four of the file type. The times of a deleted version and the barrier precede the name. */
 enum { ROW_TYPE = 15, ROW_VERSION = 16, ROW_HOT_JOURNAL = 32, ROW_BARRIER = 64 };
+enum { GRANT_TO_GROUP = 8 };
 
 static void barrier_put(struct rowbuf *b, const struct barrier *barrier)
 {
@@ -32,6 +33,26 @@ static void barrier_put(struct rowbuf *b, const struct barrier *barrier)
         put_u32(b, dir->uid);
         put_u32(b, dir->gid);
         put_u64(b, dir->acl_hash);
+        put_u8(b, dir->acl_floor);
+        put_u8(b, dir->n_grants);
+        for (const struct access_grant *grant = dir->grants; grant < dir->grants + dir->n_grants; grant++) {
+            put_u32(b, grant->id);
+            put_u8(b, grant->bits | (grant->is_group ? GRANT_TO_GROUP : 0));
+        }
+    }
+}
+
+static void grants_get(struct rowget *g, struct dir_access *out)
+{
+    const uint8_t n = get_u8(g);
+
+    g->bad = g->bad || n > ACCESS_GRANTS_MAX;
+    out->n_grants = g->bad ? 0 : n;
+    for (struct access_grant *grant = out->grants; grant < out->grants + out->n_grants; grant++) {
+        const uint32_t id = get_u32(g);
+        const uint8_t bits = get_u8(g);
+
+        *grant = (struct access_grant){id, bits & GRANT_TO_GROUP, bits & (GRANT_TO_GROUP - 1)};
     }
 }
 
@@ -46,6 +67,8 @@ static void barrier_get(struct rowget *g, struct barrier *out)
         dir->uid = get_u32(g);
         dir->gid = get_u32(g);
         dir->acl_hash = get_u64(g);
+        dir->acl_floor = get_u8(g);
+        grants_get(g, dir);
     }
 }
 
