@@ -184,7 +184,7 @@ class Rollback:
         now, different, reported = dict(self.top.walk()), set(self.differences(report['reasons'])), report['reasons']
         if any('would exceed' in reason for reason in reported.values()):
             return expect(now == self.old, 'a rollback that was refused changed something', report)
-        expect(not (report['restored'] and barriers.exposes(*self.barriers) and self.top.mode & 0o077), 'a rollback has exposed files',
+        expect(not (report['restored'] > 1 and barriers.exposes(*self.barriers) and self.top.mode & 0o077), 'a rollback has exposed files',
                report)
         if CLOSED_TOP in reported.get('', ''):      # That excuses nothing below it.
             different, reported = different - {''}, {path: reason for path, reason in reported.items() if path}

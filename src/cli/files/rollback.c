@@ -510,11 +510,11 @@ static void dir_attributes(struct run *x)
     int r = fstat(from, &was) < 0 || (to >= 0 && fstat(to, &is) < 0) ? -errno : 0;
     bool mtime_would_change = !is_real(x) && (l->marks & ENTRIES_CHANGED);
     const bool restricted = l->place && l->place->restricted;
-    const char *held_back = privacy_holds_back(x);
+    const bool stays_closed = privacy_keeps_closed(x) && (was.st_mode & (S_IRWXG | S_IRWXO));
     struct restore_limits limits;
 
-    if (held_back) {
-        run_problem(x, NULL, held_back, 0);
+    if (privacy_holds_back(x)) {
+        run_problem(x, NULL, "keeps a restricted mode, because its earlier permissions would expose what could not be rolled back", 0);
         return;
     }
     r = r < 0 ? r : restore_limits_find(l->marks & CREATED ? -1 : to, "", was.st_mode, &limits);
@@ -522,6 +522,11 @@ static void dir_attributes(struct run *x)
         limits.object.withheld = l->place->withheld;
     if (r == 0)
         run_note_limits(x, NULL, &was, &limits);
+    if (r == 0 && stays_closed) {
+        limits.object.withheld |= S_IRWXG | S_IRWXO;
+        run_problem(x, NULL, "admits only its owner, because a directory above it was more private in the snapshot; use chmod to open it",
+                    0);
+    }
     if (r == 0 && to >= 0 && !restricted && (!mtime_would_change || caller_owns(&is)) &&
         version_attrs_equal(from, &was, to, &is, &limits))
         return;
@@ -659,7 +664,6 @@ void rollback_run(struct rollback *r)
     survey(x, LIVE);
     survey(x, SAVED);
     pass(x, PASS_PLAN);
-    privacy_planned(x);
     if (r->dry_run || x->quotas) { /* Only the second plan knows all renamed files and hard links from its start. */
         pass(x, r->dry_run ? PASS_DRY_RUN : PASS_PLAN);
         if (!r->dry_run)

@@ -52,9 +52,6 @@ struct run {
     struct quota_scope *quotas;
     enum { ADMIN_UNKNOWN, ADMIN_YES, ADMIN_NO } admin; /* whether the caller may change quotas */
 
-    /* rollback_privacy.c */
-    bool top_stays_closed; /* A directory above it has been opened since the snapshot, so the rollback could expose something. */
-
     /* rollback_protection.c */
     const struct place *protection_place; /* the directory that was asked about last, and the answer */
     struct protection protection;
@@ -106,7 +103,6 @@ void files_free(struct run *x);
 /* ---- rollback_privacy.c ---- */
 
 void privacy_survey(struct place *p, int fd); /* Call this for each live directory before anything changes. */
-void privacy_planned(struct run *x); /* Call this after the first plan. */
 const struct place *privacy_nearest_place(const struct run *x); /* like run_nearest_live() */
 /* Whether a move from one directory to another could open an entry to more users. The rollback must not have left @to. */
 bool privacy_is_lost(const struct place *from, const struct place *to);
@@ -118,8 +114,10 @@ TC_MUST_CHECK bool privacy_enter(struct run *x);
 /* Closes the directory @p in @parent to all but the caller, until it gets its attributes. Returns false if that is not possible. */
 bool privacy_close(const struct run *x, struct place *p, int parent, const struct stat *st);
 void privacy_reopen(struct place *p, int parent, const struct stat *st); /* Undoes that, because the directory stays where it is. */
-/* Returns why the current directory must not get the permissions that it has in the snapshot, or NULL. */
-const char *privacy_holds_back(const struct run *x);
+/* Whether the attributes of the snapshot would expose something that is still in or below the current directory. */
+bool privacy_holds_back(const struct run *x);
+/* Whether the current directory is the top, and has to take the place of a private directory above it that has been opened. */
+bool privacy_keeps_closed(const struct run *x);
 /* Whether something that is not as in the snapshot, and may be private, remains in or below a directory with these @marks. */
 bool privacy_holds_present(const struct run *x, unsigned marks);
 

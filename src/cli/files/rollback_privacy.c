@@ -59,20 +59,9 @@ static bool access_change(const char *path, const struct stat *st, mode_t mode, 
     return chmod(path, mode & 07777) == 0 && (st->st_uid == uid || chown(path, uid, (gid_t)-1) == 0);
 }
 
-void privacy_planned(struct run *x)
-{
-    const struct rollback *r = x->r;
-    char saved[FD_PATH_MAX], live[FD_PATH_MAX];
-    struct stat st;
-    const struct place *top = fstat(r->live, &st) == 0 ? walk_find(&x->walk, st.st_ino) : NULL;
-    const bool changes_below = r->restored + r->moved > (top && top->counted);
-
-    x->top_stays_closed = r->opened_above && (changes_below || dir_is_more_open(fd_path(r->live, live), fd_path(r->saved, saved)));
-}
-
 static bool is_closed_top(const struct run *x)
 {
-    return x->top_stays_closed && walk_here(&x->walk) == x->walk.levels;
+    return x->r->opened_above && walk_here(&x->walk) == x->walk.levels;
 }
 
 /* Returns 0 or -errno. A pass that changes nothing foresees a refusal. */
@@ -163,15 +152,20 @@ bool privacy_holds_present(const struct run *x, unsigned marks)
     return (marks & HOLDS_PRESENT) || (is_real(x) && (marks & HOLDS_WANTED));
 }
 
-const char *privacy_holds_back(const struct run *x)
+bool privacy_holds_back(const struct run *x)
 {
     const struct walk_level *l = walk_here(&x->walk);
     char saved[FD_PATH_MAX], live[FD_PATH_MAX];
 
-    if (is_closed_top(x))
-        return "admits only its owner, because a directory above it was more private in the snapshot; use chmod to open it";
-    if (privacy_holds_present(x, l->marks) && l->place && is_private(l->place) && l->fd[LIVE] >= 0 &&
-        dir_is_more_open(fd_path(l->fd[LIVE], live), fd_path(l->fd[SAVED], saved)))
-        return "keeps a restricted mode, because its earlier permissions would expose what could not be rolled back";
-    return NULL;
+    return privacy_holds_present(x, l->marks) && l->place && is_private(l->place) && l->fd[LIVE] >= 0 &&
+           dir_is_more_open(fd_path(l->fd[LIVE], live), fd_path(l->fd[SAVED], saved));
+}
+
+bool privacy_keeps_closed(const struct run *x)
+{
+    const struct walk_level *l = walk_here(&x->walk);
+    char saved[FD_PATH_MAX];
+
+    return is_closed_top(x) && (x->r->restored + x->r->moved > l->place->counted || x->r->n_problems ||
+                                dir_admits_more(&l->place->access, fd_path(l->fd[SAVED], saved)));
 }
