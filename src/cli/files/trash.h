@@ -12,7 +12,7 @@
 #include "cli/mount/mount_request.h"
 
 #define HIDDEN_REASON "its directories were more private when it was deleted"
-#define HIDDEN_ADVICE HIDDEN_REASON "; restrict them again, or use --to=PLACE"
+#define HIDDEN_ADVICE HIDDEN_REASON "; restrict them again, or use --to=PLACE, which may be the same path"
 
 /* The options of one command. */
 struct trash {

@@ -363,11 +363,13 @@ static void read_entries(struct merge *m, const struct trash_entry *sources, siz
         m->entries.withheld = 0;
     }
     for (size_t i = 0; i < n; i++) {
-        if (sources[i].files && sources[i].was_hidden) {
+        const bool may_expose = sources[i].files && (m->fresh || !m->t->to); /* With --to, the user has named this directory. */
+
+        if (may_expose && sources[i].was_hidden) {
             failed(m, "", "the deleted directory of this name was not merged into it: " HIDDEN_ADVICE, 0);
             continue;
         }
-        if (sources[i].files && trash_would_expose(&sources[i], m->fd)) {
+        if (may_expose && trash_would_expose(&sources[i], m->fd)) {
             trash_missing(m->t, m->report, FAIL_REFUSED, m->path, "a deleted directory of this name (%u:%u, mode %04o%s) was more private "
                           "and was not merged into it; give this one the same owner and permissions, or use --to=PLACE", sources[i].owner,
                           sources[i].group, sources[i].mode & 07777, sources[i].acl_hash ? ", with an ACL" : "");

@@ -258,14 +258,15 @@ static void restore_path(struct restoring *r)
 {
     struct trash *t = r->t;
     bool restored = false, merges;
-    struct stat st;
+    struct stat st, to;
 
     if (trash_find(t, r->path, &r->found)) {
         r->report.missing++;
         return;
     }
     entry_choose(r);
-    merges = !t->to && lstat(r->found.path, &st) == 0 && S_ISDIR(st.st_mode) && (!t->id || (r->entry && S_ISDIR(r->entry->mode)));
+    merges = lstat(r->found.path, &st) == 0 && S_ISDIR(st.st_mode) && (!t->id || (r->entry && S_ISDIR(r->entry->mode))) &&
+             (!t->to || (!t->id && stat(t->to, &to) == 0 && to.st_dev == st.st_dev && to.st_ino == st.st_ino));
     if (merges)
         restored = restore_into(r);
     else if (!r->entry)
@@ -276,9 +277,9 @@ static void restore_path(struct restoring *r)
         REFUSE(r, FAIL_REFUSED, HIDDEN_ADVICE);
     else
         restored = restore_entry(r);
-    if (r->report.left_private && !r->report.missing) /* The walk names them, unless it may not enter their directories. */
-        REFUSE(r, FAIL_INCOMPLETE, "%" PRIu64 " of its entries stayed in the trash, because their directories were more private when they "
-               "were deleted", r->report.left_private);
+    if (r->report.left_private && r->report.uncounted) /* The walk restores or names them, where it may enter. */
+        REFUSE(r, FAIL_INCOMPLETE, "entries of directories that you cannot read may still be in the trash, because those were more "
+               "private when they were deleted");
     if (restored && !merges && r->report.uncounted) {
         r->report.files = MAX(r->report.files, r->entry->files);
         r->report.bytes = MAX(r->report.bytes, r->entry->bytes);

@@ -189,12 +189,6 @@ static bool is_outdated(struct fsm *f, struct restore *r, const struct inode *di
            (t->superseded || version_follows_in_tree(f, r->to, r->req->name, r->in, dir, t, &r->extra));
 }
 
-/* Whether @dir, or a directory above it, admits users who were kept out when @in was deleted as the entry @t. */
-static bool would_expose(struct fsm *f, struct restore *r, const struct inode *dir, const struct fsm_trash *t, const struct inode *in)
-{
-    return r->req->if_private && barrier_hid_entry(f, &r->barriers, dir, t, in, r->req->uid);
-}
-
 /* The entry @t, which leads to @in, is not restored. It stays in the trash of its directory, which is @dir now. */
 static void part_stays(struct fsm *f, struct inode *dir, const struct fsm_trash *t, struct inode *in)
 {
@@ -238,9 +232,9 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
     }
     back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, old, dir, t) && !is_outdated(f, r, dir, t) &&
            !would_contain_itself(f, in, dir);
-    if (back && (old->left_private || would_expose(f, r, dir, t, in))) { /* No older entry may return under the name of this one. */
+    if (back && (old->left_private || barrier_hid_entry(f, &r->barriers, dir, t, in, r->req->uid))) {
         back = false;
-        old->left_private = true;
+        old->left_private = true; /* No older entry may return under the name of this one. */
         r->res->left_private++;
     }
     r->obstacle = back ? obstacle_of(f, in, root) : NULL;
@@ -444,7 +438,7 @@ static int restore_check(struct fsm *f, const struct trash_req *req, struct rest
         return -TC_E_EXIST;
     if (is_named_outdated(f, r))
         return -TC_E_CHANGED;
-    if (would_expose(f, r, r->to, &r->t, r->in))
+    if (req->if_private && barrier_hid_entry(f, &r->barriers, r->to, &r->t, r->in, req->uid))
         return -TC_E_ACCES;
     if (ns_links_exhausted(&(S_ISDIR(r->in->mode) ? r->to : r->in)->ns, fsm_level(f)))
         return -TC_E_MLINK;

@@ -8,7 +8,7 @@ import subprocess
 
 import suite
 from callers import tercet, tercet_as
-from cluster import Cluster, need_fuse, need_root, program, read
+from cluster import Cluster, need_fuse, need_root, program, read, write
 from gateway import Gateway
 
 suite.declare('ram')
@@ -43,7 +43,7 @@ def refused(*arguments):
 class Site:
     def __init__(self, c):
         os.chmod(c.dir, 0o755)
-        self.files = Gateway(c)
+        self.cluster, self.files = c, Gateway(c)
         self.files.start_healthy()
         self.root = c.mount().path
 
@@ -66,12 +66,13 @@ def from_the_trash(s):
             refused(*arguments)
         status, body = s.post(d + '/a/b/f?restore')
         assert (status, body['error']) == (409, 'was_private') and not os.listdir(d + '/a/b'), (name, body)
-        tercet('trash', 'restore', d + '/a/b/f', f'--to={d}/a/b/f')
+        path = d + ('/a/b/f' if name == 'mode' else '/a')
+        tercet('trash', 'restore', path, '--to=' + path)
         assert guest_reads(d + '/a/b/f'), name
 
     for name, change in {'closed-again': 'chmod 755 a; chmod 750 a', 'narrowed': 'chmod 700 a', 'renamed': 'mv a/b a/c; mv a/c a/b',
-                         'other-guard': 'chmod 755 a; chmod 750 a/b', 'writable': 'chmod g+w a'}.items():
-        d = s.run('trash-' + name, f'mkdir -p a/b; chmod 750 a; echo secret >a/b/f; rm a/b/f; {change}')
+                         'other-guard': 'chmod 755 a; chmod 750 a/b', 'writable': 'chmod g+w a', 'revoked': 'setfacl -b a'}.items():
+        d = s.run('trash-' + name, f'mkdir -p a/b; chmod 750 a; setfacl -m u:1000:rx a; echo secret >a/b/f; rm a/b/f; {change}')
         tercet('trash', 'restore', d + '/a/b/f')
         assert mode(d + '/a/b/f') == 0o644, name
     print('ok: a deleted file returns to its path only if that is as private as it was')
@@ -95,6 +96,12 @@ def in_deleted_trees(s):
     tercet('trash', 'restore', d + '/a', f'--to={d}/new')
     assert read(d + '/new/b/f') == 'secret\n'
 
+    d = s.run('tree-refused', 'mkdir -m700 a; mkdir small; echo secret >a/f; rm a/f; chmod 755 a; seq 9999 >a/g; sync a/g; rm -r a')
+    tercet('quota', 'set', d + '/small', '--bytes=4K')
+    tercet('trash', 'restore', d + '/a', f'--to={d}/small/a', status=1)
+    refused('trash', 'restore', d + '/a')
+    assert os.listdir(d + '/a') == ['g']
+
     d = s.run('whole', 'mkdir -p a/b; chmod 700 a; echo secret >a/b/f')
     assert s.files.ask('DELETE', '/files/whole/a/b?recursive') == 204
     os.chmod(d + '/a', 0o755)
@@ -104,7 +111,24 @@ def in_deleted_trees(s):
     for path in '/a/b/f', '/a/b', '/a':
         refused('trash', 'restore', d + path)
     assert not os.listdir(d + '/a/b')
+    tercet('trash', 'restore', d + '/a/b', f'--to={d}/a/b')
+    assert os.listdir(d + '/a/b') == ['f']
     print('ok: a tree returns without what was deleted while it was private')
+
+
+def by_another_client(s):
+    """The deletions are asynchronous, and another client opens a directory above them as soon as they have returned."""
+    other = s.cluster.mount('other').path
+    for n, reopen in enumerate([lambda d: os.chmod(d + '/p', 0o755), lambda d: os.rename(d + '/p/a', d + '/a')] * 4):
+        d = s.run(f'race-{n}', 'mkdir -m700 p; mkdir p/a')
+        os.stat(f'{other}/race-{n}/p/a')
+        os.makedirs(d + '/p/a/b/c')
+        for act in lambda path: write(path, 'secret'), os.unlink:
+            for i in range(20):
+                act(f'{d}/p/a/b/c/{i}')
+        reopen(f'{other}/race-{n}')
+        assert refused('trash', 'restore', d).count('more private') == 20, n
+    print('ok: a deletion on one client precedes the opening of its directory on another')
 
 
 def from_snapshots(s):
@@ -123,6 +147,11 @@ def from_snapshots(s):
         os.chmod(d + '/a/b', mode(d + '/a/b/.snapshots/s'))
         tercet('snapshot', 'restore', d + '/a/b', 's', status=0)
 
+    d = s.run('attributes', 'mkdir -p a/b; chmod 700 a; echo secret >a/b/f; chown 1000 a/b; chmod 750 a/b; mkdir a/b/.snapshots/s; '
+                            'rm a/b/f; chmod 755 a; chown 1001 a/b; setfacl -m u:2000:rx a/b')
+    refused('snapshot', 'restore', d + '/a/b', 's')
+    assert (os.stat(d + '/a/b').st_uid, mode(d + '/a/b'), os.listxattr(d + '/a/b')) == (1000, 0o700, [])
+
     d = s.run('unchanged', 'mkdir -p a/b; chmod 750 a; echo secret >a/b/f; mkdir .snapshots/s; rm a/b/f; chmod 700 a')
     assert 'more private' not in tercet('versions', d + '/a/b/f', '--restore=s') and mode(d + '/a/b/f') == 0o644
     print('ok: a file from a snapshot is closed to other users if its path has been opened')
@@ -137,6 +166,11 @@ def by_a_user(s):
             result = tercet_as(1000, 'snapshot', 'restore', d, 's', *options, capture_output=True)
             assert result.returncode == 1 and 'a: is more open' in result.stderr, result
         assert not os.listdir(d + '/a') and mode(d + '/a') == before, name
+
+    d = s.run('user-locked', 'mkdir -p a/b/c; chmod 700 a; echo secret >a/b/c/f; chown -R 1000:1000 .; mkdir a/b/.snapshots/s; '
+                             'rm a/b/c/f; chmod 0 a/b/c; chmod 755 a')
+    assert tercet_as(1000, 'snapshot', 'restore', d + '/a/b', 's', capture_output=True).returncode == 1
+    assert read(d + '/a/b/c/f') == 'secret\n' and not guest_reads(d + '/a/b/c/f')
     print('ok: a rollback leaves a directory alone that it cannot make private')
 
 
@@ -146,7 +180,7 @@ def main():
     with Cluster(1, 3, cluster_conf='pg_count=16') as c:
         c.start()
         site = Site(c)
-        for step in suite.chosen(from_the_trash, in_deleted_trees, from_snapshots, by_a_user):
+        for step in suite.chosen(from_the_trash, in_deleted_trees, by_another_client, from_snapshots, by_a_user):
             step(site)
 
 
