@@ -10,6 +10,7 @@
  * can register a callback with fsm_watch_names(), which is told every name that is added (server_dir_turns.c).
  */
 #include "meta/class/class.h"
+#include "meta/fsm/fsm_barrier.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_resend.h"
 #include "meta/fsm/standing.h"
@@ -45,6 +46,7 @@ void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const 
         revoked_note_name(f, from->dir, from->name, in);
         was_version = version_detach(f, in, from);
         preimage_before_move(f, in);
+        barrier_note_move(f, in, to->dir);
         if (from->dir != to->dir)
             inode_inherit_absence(f, in, in, from->dir);
     }

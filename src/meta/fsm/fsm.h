@@ -233,7 +233,6 @@ struct fsm_trash {
     struct deleter deleter; /* its name is borrowed too */
     struct barrier barrier; /* of its directory, when it was deleted */
 };
-bool fsm_is_behind_barrier(struct fsm *f, uint64_t ino); /* It is a directory whose path keeps some users out (PROTOCOL 14.9). */
 bool fsm_trashed(struct fsm *f, uint64_t ino); /* some removed name of it is kept */
 uint64_t fsm_trash_ino(struct fsm *f, uint64_t dir, uint64_t id); /* 0: there is no such entry */
 /* Is anything kept at all, or may it be? */

@@ -8,6 +8,7 @@
  */
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_barrier.h"
 #include "meta/fsm/fsm_resend.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/versions.h"
@@ -155,6 +156,9 @@ int op_setattr(struct fsm *f, const struct setattr_req *req, const struct stream
         written = written_last(in);
     if (req->mask & SET_SIZE)
         set_size(f, in, req);
+    if (req->mask & (SET_MODE | SET_UID | SET_GID))
+        barrier_note_attrs(f, in, req->mask & SET_MODE ? req->mode : in->mode, req->mask & SET_UID ? req->uid : in->uid,
+                           req->mask & SET_GID ? req->gid : in->gid, NULL);
     plan_apply_attrs(f, &plan, in);
     revoked_note_inode(f, in, req->ctx.session);
     if (req->mask & (SET_MTIME | SET_MTIME_NOW)) {
@@ -315,6 +319,8 @@ int op_setxattr(struct fsm *f, const struct setxattr_req *req)
         return -TC_E_NOSPC;
     if (!drop && !had && in->xattrs >= FSM_XATTRS_MAX && fsm_level(f) >= LEVEL_POSIX)
         return -TC_E_NOSPC;
+    if (name_is(req->name, ACL_ACCESS))
+        barrier_note_attrs(f, in, mode, in->uid, in->gid, drop ? &(struct wire_bin){0} : &req->value);
     in->mode = mode;
     if (!drop)
         xattr_set(f, in, req->name, req->value, had, old_len);
@@ -345,6 +351,8 @@ int op_removexattr(struct fsm *f, const struct removexattr_req *req)
         return r;
     if (!had)
         return -TC_E_NODATA;
+    if (name_is(req->name, ACL_ACCESS))
+        barrier_note_attrs(f, in, in->mode, in->uid, in->gid, &(struct wire_bin){0});
     xattr_drop(f, in, req->name, old_len);
     in->ctime = MAX(in->ctime, f->now);
     inode_touch(f, in);

@@ -7,21 +7,30 @@
 #include "namespace/acl.h"
 #include "namespace/lineage.h"
 
-struct dir_access inode_access(struct fsm *f, const struct inode *dir)
+static struct dir_access access_with(struct fsm *f, const struct inode *dir, uint32_t mode, uint32_t uid, uint32_t gid)
 {
     struct kv_value acl = {0};
     const bool has_acl = dir->xattrs && row_get(f, key_xattr(dir->ino, wire_str_of(ACL_ACCESS)), &acl) == 0;
-    const struct dir_access access = dir_access_make(dir->mode, dir->uid, dir->gid,
-                                                     (struct wire_bin){acl.data, has_acl ? (uint32_t)acl.len : 0});
+    const struct dir_access access = dir_access_make(mode, uid, gid, (struct wire_bin){acl.data, has_acl ? (uint32_t)acl.len : 0});
 
     kv_value_free(&acl);
     return access;
 }
 
+struct dir_access inode_access(struct fsm *f, const struct inode *dir)
+{
+    return access_with(f, dir, dir->mode, dir->uid, dir->gid);
+}
+
+static bool may_be_private(const struct inode *dir)
+{
+    return dir->xattrs || (dir->mode & DIR_ADMITS) != DIR_ADMITS;
+}
+
 static void add_path(struct fsm *f, struct barrier *b, const struct inode *dir, unsigned depth)
 {
     for (; dir && depth < BARRIER_DEPTH; dir = dir_above(f, dir, ANCESTRY_FORMER), depth++) {
-        if (dir->xattrs || (dir->mode & DIR_ADMITS) != DIR_ADMITS)
+        if (may_be_private(dir))
             barrier_add(b, inode_access(f, dir));
     }
 }
@@ -34,11 +43,40 @@ struct barrier barrier_at(struct fsm *f, const struct inode *dir)
     return b;
 }
 
-bool fsm_is_behind_barrier(struct fsm *f, uint64_t ino)
+/* An asynchronous deletion has the time of its call, and can arrive after another client has opened a directory above it. */
+struct barrier barrier_of_deletion(struct fsm *f, const struct inode *dir, bool is_private)
 {
-    const struct inode *dir = fsm_inode_get(f, ino);
+    const struct inode *at = f->now < f->clock ? dir : NULL;
 
-    return io_error_take(f, dir && S_ISDIR(dir->mode) && barrier_at(f, dir).n > 0) > 0;
+    for (unsigned depth = 0; at && !is_private && depth < BARRIER_DEPTH; at = dir_above(f, at, ANCESTRY_FORMER), depth++)
+        is_private = f->now < at->opened && at->opened <= f->clock;
+    return is_private ? (struct barrier){.n = 1} : barrier_at(f, dir);
+}
+
+static void note_change(struct fsm *f, struct inode *dir, struct dir_access access, const struct inode *parent)
+{
+    const struct barrier before = barrier_at(f, dir);
+    struct barrier after = {0};
+
+    barrier_add(&after, access);
+    add_path(f, &after, before.n ? parent : NULL, 1);
+    if (!barrier_is_lost(&before, &after, 0))
+        return;
+    dir->opened = dir->opened <= f->clock ? MAX(dir->opened, f->now) : f->now; /* The cluster time may have been reset. */
+    inode_dirty(f, dir);
+}
+
+void barrier_note_attrs(struct fsm *f, struct inode *in, uint32_t mode, uint32_t uid, uint32_t gid, const struct wire_bin *acl)
+{
+    if (S_ISDIR(in->mode) && fsm_level(f) >= LEVEL_POSIX && may_be_private(in))
+        note_change(f, in, acl ? dir_access_make(mode, uid, gid, *acl) : access_with(f, in, mode, uid, gid),
+                    dir_above(f, in, ANCESTRY_FORMER));
+}
+
+void barrier_note_move(struct fsm *f, struct inode *in, const struct inode *to)
+{
+    if (S_ISDIR(in->mode) && fsm_level(f) >= LEVEL_POSIX && in->parent != to->ino)
+        note_change(f, in, inode_access(f, in), to);
 }
 
 bool barrier_hid_entry(struct fsm *f, struct barrier_cache *cache, const struct inode *dir, const struct fsm_trash *t,

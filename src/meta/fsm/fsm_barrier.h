@@ -11,6 +11,12 @@ struct dir_access inode_access(struct fsm *f, const struct inode *dir);
 /* A deleted directory counts as being where it was. @dir may be NULL. */
 struct barrier barrier_at(struct fsm *f, const struct inode *dir);
 
+/* What the trash records for a deletion from @dir. If the true one is unknown, or with @is_private, it keeps out everybody but root. */
+struct barrier barrier_of_deletion(struct fsm *f, const struct inode *dir, bool is_private);
+/* Call these before @in, which may be of any type, gets other permissions or another parent. If @acl is NULL, it keeps its ACL. */
+void barrier_note_attrs(struct fsm *f, struct inode *in, uint32_t mode, uint32_t uid, uint32_t gid, const struct wire_bin *acl);
+void barrier_note_move(struct fsm *f, struct inode *in, const struct inode *to);
+
 /* The barrier of the directory that was examined last. Zero it before a step in which no directory changes its permissions. */
 struct barrier_cache {
     uint64_t dir;

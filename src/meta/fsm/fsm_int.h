@@ -169,7 +169,9 @@ struct dir_shortcut {
     X(31, last_trashed)        /* a directory in a bucket: when its trash, or a directory in that, last got a file without a row */ \
     X(32, lost_from)           /* as in struct attr */ \
     X(33, traced_since)        /* a versioned directory: as in struct version_list_res */ \
-    X(34, left_private)        /* a deleted directory: its restore has left out an entry that was more private (PROTOCOL 14.9) */
+    X(34, left_private)        /* a deleted directory: its restore has left out an entry that was more private (PROTOCOL 14.9) */ \
+    X(35, took_private)        /* such an entry that has been assembled into a tree nevertheless, and the top of that tree */ \
+    X(36, opened)              /* a directory: when a change of its permissions or its parent last lost a barrier */
 #define INODE_EXTENSION_MEMBER(tag, member) uint64_t member;
 
 struct inode {

@@ -683,8 +683,6 @@ void delegation_granted(struct meta_server *s, struct meta_session *x, uint64_t 
 void delegations_listed(struct meta_server *s, struct meta_session *x, const struct lease_list_req *req);
 /* Recalls the delegations of all directories below @dir, as x_downgrade() does. False: there are none. */
 bool delegations_recall(struct meta_server *s, struct meta_op *op, uint64_t dir);
-/* The same for those of the other clients that refer to @dir. */
-void delegations_recall_from_users(struct meta_op *op, uint64_t dir);
 #define ANY_QUOTA 0 /* as @dir: below any directory that has a quota */
 /* The same for the delegations that have no credit (PROTOCOL 15.5). */
 bool delegations_recall_uncredited(struct meta_server *s, struct meta_op *op, uint64_t dir);

@@ -21,7 +21,6 @@
 #include "meta/sharing/server_dir_usage.h"
 #include "meta/sharing/server_preconditions.h"
 #include "meta/versions/versions.h"
-#include "namespace/acl.h"
 #include "namespace/rules.h"
 
 static struct ns_operands op_operands(const struct meta_op *op)
@@ -214,31 +213,6 @@ void op_tell_owners(struct meta_op *op)
             tell_owner(op, &set);
     }
     wire_arena_fini(&arena);
-}
-
-static bool changes_permissions(const struct meta_op *op)
-{
-    const struct wire_str name = op->type == MSG_SETXATTR      ? ((const struct setxattr_req *)op->msg)->name
-                                 : op->type == MSG_REMOVEXATTR ? ((const struct removexattr_req *)op->msg)->name
-                                                               : wire_str_of("");
-
-    if (op->type == MSG_SETATTR)
-        return ((const struct setattr_req *)op->msg)->mask & (SET_MODE | SET_UID | SET_GID);
-    return name.n == strlen(ACL_ACCESS) && memcmp(name.p, ACL_ACCESS, name.n) == 0;
-}
-
-/* Deletions that have returned on other clients must reach the trash while their directories are still private (PROTOCOL 14.9). */
-static void tell_deleters(struct meta_op *op)
-{
-    const struct rename_req *rename = op->type == MSG_RENAME ? op->msg : NULL;
-    const bool moves = rename && rename->parent != rename->new_parent;
-    const uint64_t dirs[] = {moves ? op->named[0] : changes_permissions(op) ? op->inos[0] : 0,
-                             moves && (rename->flags & RENAME_FLAG_EXCHANGE) ? op->named[1] : 0};
-
-    for (size_t i = 0; i < ARRAY_SIZE(dirs); i++) {
-        if (dirs[i] && fsm_is_behind_barrier(op->s->fsm, dirs[i]))
-            delegations_recall_from_users(op, dirs[i]);
-    }
 }
 
 /* ---- recalls that are repeated until no conflict remains ---- */
@@ -440,7 +414,6 @@ void op_recall(struct meta_op *op)
         op->told = true;
         tell_names(op);
         op_tell_owners(op);
-        tell_deleters(op);
     }
     if (kind->waits)
         kind->waits(op);

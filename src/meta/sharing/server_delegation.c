@@ -182,23 +182,6 @@ bool delegations_recall(struct meta_server *s, struct meta_op *op, uint64_t dir)
     return ask_back(s, op, dir, false);
 }
 
-void delegations_recall_from_users(struct meta_op *op, uint64_t dir)
-{
-    struct meta_server *s = op->s;
-    struct fsm_lease f;
-
-    for (const struct lease_ref *user = lease_refs_of(s->lead->leases, dir); user; user = user->next) {
-        for (const struct lease_ref *r = user->session->id == op->session ? NULL : user->session->dir_refs; r; r = r->dnext) {
-            const uint64_t ino = lease_ref_ino(r);
-
-            work_count(WORK_ITEMS, 1);
-            if (!(r->gcount & GCOUNT_MEMORY) && fsm_lease(s->fsm, ino, &f) && f.dir && f.session != op->session &&
-                fsm_is_below(s->fsm, ino, dir))
-                x_downgrade(s, op, ino, &f);
-        }
-    }
-}
-
 bool delegations_recall_uncredited(struct meta_server *s, struct meta_op *op, uint64_t dir)
 {
     return ask_back(s, op, dir, true);
