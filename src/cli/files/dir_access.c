@@ -68,8 +68,10 @@ bool dir_narrow(const char *saved, const char *live, struct dir_access *out)
         return false;
     *out = is;
     out->mode &= was.mode | ~others;
-    if (dir_access_exceeds(&was, out) || (is.acl_hash && (is.mode & S_IRWXG) && !(out->mode & S_IRWXG)))
-        out->mode &= ~others; /* The second case is there because an empty mask disables an ACL. */
+    /* An empty mask disables an ACL, and the saved group arrives before the saved ACL. */
+    if (dir_access_exceeds(&was, out) || (is.acl_hash && (is.mode & S_IRWXG) && !(out->mode & S_IRWXG)) ||
+        (is.gid != was.gid && (is.acl_hash || was.acl_hash) && !dir_access_is_open(&was)))
+        out->mode &= ~others;
     if (dir_access_exceeds(&was, out))
         out->uid = geteuid();
     return out->mode != is.mode || out->uid != is.uid;

@@ -510,7 +510,6 @@ static void dir_attributes(struct run *x)
     int r = fstat(from, &was) < 0 || (to >= 0 && fstat(to, &is) < 0) ? -errno : 0;
     bool mtime_would_change = !is_real(x) && (l->marks & ENTRIES_CHANGED);
     const bool restricted = l->place && l->place->restricted;
-    const bool stays_closed = privacy_keeps_closed(x) && (was.st_mode & (S_IRWXG | S_IRWXO));
     struct restore_limits limits;
 
     if (privacy_holds_back(x)) {
@@ -522,11 +521,8 @@ static void dir_attributes(struct run *x)
         limits.object.withheld = l->place->withheld;
     if (r == 0)
         run_note_limits(x, NULL, &was, &limits);
-    if (r == 0 && stays_closed) {
-        limits.object.withheld |= S_IRWXG | S_IRWXO;
-        run_problem(x, NULL, "admits only its owner, because a directory above it was more private in the snapshot; use chmod to open it",
-                    0);
-    }
+    if (r == 0)
+        privacy_limit_top(x, &was, &limits);
     if (r == 0 && to >= 0 && !restricted && (!mtime_would_change || caller_owns(&is)) &&
         version_attrs_equal(from, &was, to, &is, &limits))
         return;

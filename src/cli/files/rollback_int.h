@@ -116,8 +116,11 @@ bool privacy_close(const struct run *x, struct place *p, int parent, const struc
 void privacy_reopen(struct place *p, int parent, const struct stat *st); /* Undoes that, because the directory stays where it is. */
 /* Whether the attributes of the snapshot would expose something that is still in or below the current directory. */
 bool privacy_holds_back(const struct run *x);
-/* Whether the current directory is the top, and has to take the place of a private directory above it that has been opened. */
-bool privacy_keeps_closed(const struct run *x);
+/*
+ * If the current directory is the top, and has to take the place of a private one above it that has been opened, this reports that and
+ * restricts the attributes that it is about to get.
+ */
+void privacy_limit_top(struct run *x, struct stat *was, struct restore_limits *limits);
 /* Whether something that is not as in the snapshot, and may be private, remains in or below a directory with these @marks. */
 bool privacy_holds_present(const struct run *x, unsigned marks);
 

@@ -161,11 +161,23 @@ bool privacy_holds_back(const struct run *x)
            dir_is_more_open(fd_path(l->fd[LIVE], live), fd_path(l->fd[SAVED], saved));
 }
 
-bool privacy_keeps_closed(const struct run *x)
+void privacy_limit_top(struct run *x, struct stat *was, struct restore_limits *limits)
 {
     const struct walk_level *l = walk_here(&x->walk);
-    char saved[FD_PATH_MAX];
+    char saved[FD_PATH_MAX], *what;
+    bool keeps_owner_out;
 
-    return is_closed_top(x) && (x->r->restored + x->r->moved > l->place->counted || x->r->n_problems ||
-                                dir_admits_more(&l->place->access, fd_path(l->fd[SAVED], saved)));
+    if (!is_closed_top(x) ||
+        (x->r->restored + x->r->moved <= l->place->counted && !dir_admits_more(&l->place->access, fd_path(l->fd[SAVED], saved))))
+        return;
+    keeps_owner_out = was->st_uid != l->place->access.uid && was->st_uid != geteuid() && geteuid() == 0;
+    if (!keeps_owner_out && !(was->st_mode & OTHERS))
+        return;
+    what = tc_asprintf("admits only %s, because a directory above it was more private in the snapshot; it had the owner %u and the mode "
+                       "%04o, which you can set again", keeps_owner_out ? "root" : "its owner", (unsigned)was->st_uid,
+                       was->st_mode & 07777);
+    run_problem(x, NULL, what, 0);
+    free(what);
+    limits->object.withheld |= OTHERS;
+    was->st_uid = keeps_owner_out ? 0 : was->st_uid;
 }
