@@ -45,6 +45,7 @@ struct merge {
     int fd;
     const char *path;
     bool fresh; /* this command restored the directory, so a name that is taken is no conflict but a newer version */
+    bool is_named; /* the user has given it as the destination */
     struct trash_entries entries;
     struct group *groups; /* ordered by name */
     size_t n_groups;
@@ -351,7 +352,7 @@ static void visit_all(struct merge *m)
 
 static void read_entries(struct merge *m, const struct trash_entry *sources, size_t n)
 {
-    bool complete = m->fresh && m->report->newest; /* the servers have restored this directory's own entries */
+    bool complete = m->fresh && m->report->newest && !m->report->left_private; /* the servers have restored its own entries */
     int r = trash_read(m->fd, (struct trash_list_req){.here = true}, &m->entries);
 
     if (r == -TC_E_PERM && (complete || (!m->fresh && !is_writable(m->fd, "."))))
@@ -363,7 +364,7 @@ static void read_entries(struct merge *m, const struct trash_entry *sources, siz
         m->entries.withheld = 0;
     }
     for (size_t i = 0; i < n; i++) {
-        const bool may_expose = sources[i].files && (m->fresh || !m->t->to); /* With --to, the user has named this directory. */
+        const bool may_expose = sources[i].files && !m->is_named;
 
         if (may_expose && sources[i].was_hidden) {
             failed(m, "", "the deleted directory of this name was not merged into it: " HIDDEN_ADVICE, 0);
@@ -419,5 +420,5 @@ static void merge_dir(struct merge *m, const struct trash_entry *sources, size_t
 
 void trash_merge(struct trash *t, int fd, const char *path, const struct trash_entry *sources, size_t n, struct trash_report *report)
 {
-    merge_dir(&(struct merge){.t = t, .report = report, .fd = fd, .path = path}, sources, n);
+    merge_dir(&(struct merge){.t = t, .report = report, .fd = fd, .path = path, .is_named = t->to}, sources, n);
 }

@@ -1093,7 +1093,7 @@ enum trash_op {
     F(u64, version, 26, false)     /* with replace: this file of a snapshot, instead of an entry of the trash */ \
     F(u64, version_dir, 35, false) /* the view of its directory, if that is not a view of @to; LEVEL_SAFEGUARDS */ \
     F(boolean, if_latest, 36, false) /* RESTORE: fail with CHANGED if the bucket has had a later version of the name (14.4) */ \
-    F(boolean, if_private, 37, false) /* RESTORE: fail with ACCES if further users could reach it (14.9) */
+    F(boolean, if_private, 37, false) /* RESTORE: fail with ACCES, or leave out what is inside, if further users could reach it (14.9) */
 WIRE_DECLARE(trash_req, TRASH_REQ)
 #define TRASH_RES(F, S, L)                                                                     \
     F(u64, ino, 1, false)    /* what came back */                                              \
@@ -1103,7 +1103,7 @@ WIRE_DECLARE(trash_req, TRASH_REQ)
     F(boolean, newest, 5, false)  /* RESTORE: the newest entry of each name is restored, as from LEVEL_RETENTION on */ \
     F(u64, quotas_lost, 6, false) /* RESTORE: directories restored without their quota, because of QUOTAS_MAX */ \
     F(u64, protections_lost, 7, false) /* RESTORE: directories that are no longer versioned or write-once (14.4) */ \
-    F(u64, left_private, 8, false)     /* RESTORE: entries of a tree that stay in the trash, as they may be private (14.9) */
+    F(u64, left_private, 8, false)     /* RESTORE: entries that stay in the trash because of if_private */
 WIRE_DECLARE(trash_res, TRASH_RES)
 
 #define TRASH_LIST_REQ(F, S, L)                                                                \

@@ -12,6 +12,8 @@
  * replaced, and what was more private. The other entries move to the trash of the new directory. The helpers that copy an inode, add a name
  * and tell whether a directory is in the trash also serve other code, such as clones.
  */
+#include <xxhash.h>
+
 #include "meta/class/class.h"
 #include "meta/trash/trash_int.h"
 #include "meta/versions/protected_tree.h"
@@ -20,6 +22,7 @@
 
 #define BEGUN_NS (3600 * NS_PER_S) /* A tree that is being restored does not expire for at least this long. */
 #define JOINED_MAX 512U            /* A subtree with more unfilled directories is dismantled in steps, instead of being taken over. */
+#define STAYED_ROWS_MAX 256U       /* of the items that stay in the trash, in a search for a newer one of some name */
 
 struct restore {
     const struct trash_req *req;
@@ -30,6 +33,8 @@ struct restore {
     struct fsm_trash t;
     struct work_budget extra; /* for the rows that an entry brings along; it ends a step early */
     struct barrier_cache barriers;
+    uint64_t stayed[TRASH_PAIRS_MAX]; /* The names that this step has left in the trash, which its iterators do not show. */
+    uint32_t n_stayed;
 };
 
 static void spend_rows(const struct fsm *f, struct restore *r, uint64_t rows)
@@ -147,26 +152,33 @@ static bool belongs(struct fsm *f, const struct restore *r, const struct inode *
     return t->removed >= r->req->since && t->until > t->removed && !(S_ISDIR(in->mode) && clone_tree_begun(f, in));
 }
 
-/* Whether another file called @name was deleted after the entry @t, or may have been. The newer entries have moved to @dir by now. */
-static bool was_replaced_since(struct fsm *f, const struct inode *dir, struct wire_str name, const struct fsm_trash *t)
+static uint64_t name_hash_in(const struct inode *dir, struct wire_str name)
 {
-    constexpr unsigned rows_max = 256; /* These are only the items that stay in the trash. */
+    return XXH3_64bits_withSeed(name.p, name.n, dir->ino);
+}
+
+/* Whether an entry called @name has stayed in the trash of @dir, or may have. All those are newer than the one that is being restored. */
+static bool has_stayed(struct fsm *f, struct restore *r, const struct inode *dir, struct wire_str name)
+{
+    const uint64_t hash = name_hash_in(dir, name);
     struct row_bounds bounds;
     struct kv_iter *it = trash_newest(f, &bounds, dir->ino);
     bool found = false;
 
+    spend_rows(f, r, MIN(dir->trash.held, STAYED_ROWS_MAX));
+    for (uint32_t i = 0; i < r->n_stayed; i++)
+        found = found || r->stayed[i] == hash;
     for (unsigned n = 0; !found && kv_iter_valid(it); kv_iter_prev(it), n++) {
         struct fsm_trash newer;
 
-        found = n == rows_max || !trash_decode(kv_iter_value(it), &newer) ||
-                (newer.id > t->id && newer.name.n == name.n && memcmp(newer.name.p, name.p, name.n) == 0);
+        found = n == STAYED_ROWS_MAX || !trash_decode(kv_iter_value(it), &newer) || name_hash_in(dir, newer.name) == hash;
     }
     row_iter_end(f, it);
     return found;
 }
 
 /* Entries are restored newest first, so a journal finds its database in @dir if it was deleted while that still existed. */
-static bool is_spent_journal(struct fsm *f, const struct inode *old, const struct inode *dir, const struct fsm_trash *t)
+static bool is_spent_journal(struct fsm *f, struct restore *r, const struct inode *old, const struct inode *dir, const struct fsm_trash *t)
 {
     const struct journal_name journal = journal_name_parse(t->name, t->mode);
     const struct inode *database;
@@ -179,7 +191,7 @@ static bool is_spent_journal(struct fsm *f, const struct inode *old, const struc
     together = (old->trash.first && t->id >= old->trash.first) || (t->hot_journal && !t->session); /* or its tree was deleted whole */
     database = together ? fsm_inode_get(f, slot.ino) : NULL;
     return !database || !trash_journal_belongs(journal.kind, t->hot_journal, t->removed, database->mtime, database->btime) ||
-           (t->hot_journal && was_replaced_since(f, dir, journal.database, t));
+           (t->hot_journal && has_stayed(f, r, dir, journal.database));
 }
 
 /* Is the entry @t, which would return to @dir, older than what its bucket last had under that key? */
@@ -187,6 +199,12 @@ static bool is_outdated(struct fsm *f, struct restore *r, const struct inode *di
 {
     return fsm_level(f) >= LEVEL_POSIX && !S_ISDIR(t->mode) &&
            (t->superseded || version_follows_in_tree(f, r->to, r->req->name, r->in, dir, t, &r->extra));
+}
+
+/* Could @t take the name of a newer entry that has stayed in the trash because it was private? A journal follows its database instead. */
+static bool follows_private(struct fsm *f, struct restore *r, const struct inode *old, const struct inode *dir, const struct fsm_trash *t)
+{
+    return old->left_private && journal_name_parse(t->name, t->mode).kind == JOURNAL_NONE && has_stayed(f, r, dir, t->name);
 }
 
 /* The entry @t, which leads to @in, is not restored. It stays in the trash of its directory, which is @dir now. */
@@ -224,17 +242,18 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
 {
     struct inode *root = r->in, *in = fsm_inode_get(f, t->ino);
     struct dslot slot;
-    bool back;
+    bool back, hidden;
 
     if (!in || dslot_find(f, dir->ino, t->name, &slot) < 0) {
         io_fail(f, -TC_E_DAMAGED);
         return;
     }
-    back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, old, dir, t) && !is_outdated(f, r, dir, t) &&
+    back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, r, old, dir, t) && !is_outdated(f, r, dir, t) &&
            !would_contain_itself(f, in, dir);
-    if (back && (old->left_private || barrier_hid_entry(f, &r->barriers, dir, t, in, r->req->uid))) {
+    hidden = back && barrier_hid_entry(f, &r->barriers, dir, t, in, r->req->uid);
+    if (back && r->req->if_private && (hidden || follows_private(f, r, old, dir, t))) {
         back = false;
-        old->left_private = true; /* No older entry may return under the name of this one. */
+        old->left_private = true;
         r->res->left_private++;
     }
     r->obstacle = back ? obstacle_of(f, in, root) : NULL;
@@ -244,13 +263,20 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
         return;
     trash_unlist(f, old, t);
     if (!back) {
+        ASSERT(r->n_stayed < ARRAY_SIZE(r->stayed));
+        r->stayed[r->n_stayed++] = name_hash_in(dir, t->name);
         part_stays(f, dir, t, in);
         return;
+    }
+    if (hidden) { /* It would get a new barrier if the tree were dismantled. */
+        root->took_private = in->took_private = true;
+        inode_dirty(f, root);
     }
     if (S_ISDIR(in->mode) && inode_is(in, STANDING_TRASHED)) {
         struct inode *again = dir_again(f, in, dir->ino, r->res);
 
         spend_rows(f, r, 2 * (uint64_t)in->xattrs);
+        again->took_private = hidden;
         name_put(f, dir, slot.cookie, t->name, again);
         if (in->trash.held) { /* Its contents follow later, and the old inode is needed until then. */
             uint64_t be = htobe64(again->ino);
@@ -438,7 +464,8 @@ static int restore_check(struct fsm *f, const struct trash_req *req, struct rest
         return -TC_E_EXIST;
     if (is_named_outdated(f, r))
         return -TC_E_CHANGED;
-    if (req->if_private && barrier_hid_entry(f, &r->barriers, r->to, &r->t, r->in, req->uid))
+    if (req->if_private && ((r->in->took_private && trash_state_of(f, r->in->ino) == TREE_ASSEMBLING) ||
+                            barrier_hid_entry(f, &r->barriers, r->to, &r->t, r->in, req->uid)))
         return -TC_E_ACCES;
     if (ns_links_exhausted(&(S_ISDIR(r->in->mode) ? r->to : r->in)->ns, fsm_level(f)))
         return -TC_E_MLINK;
@@ -521,6 +548,7 @@ static int restore_step(struct fsm *f, struct restore *r)
     }
     if (S_ISDIR(r->in->mode))
         trash_mark_drop(f, r->in->ino);
+    r->in->took_private = false;
     trash_unlist(f, r->from, &r->t);
     if (r->from != r->to ||
         (S_ISDIR(r->in->mode) && slice_cmp(slice_of(r->t.name.p, r->t.name.n), slice_of(r->req->name.p, r->req->name.n)) != 0))

@@ -102,6 +102,11 @@ def in_deleted_trees(s):
     refused('trash', 'restore', d + '/a')
     assert os.listdir(d + '/a') == ['g']
 
+    d = s.run('database', 'mkdir -p p/a; chmod 700 p; cd p/a; echo >other; umask 077; echo >db; echo >db-wal; rm db-wal other db; '
+                          'cd ..; rmdir a; chmod 755 .')
+    tercet('trash', 'restore', d + '/p/a', f'--to={d}/new')
+    assert sorted(os.listdir(d + '/new')) == ['db', 'db-wal', 'other']
+
     d = s.run('whole', 'mkdir -p a/b; chmod 700 a; echo secret >a/b/f')
     assert s.files.ask('DELETE', '/files/whole/a/b?recursive') == 204
     os.chmod(d + '/a', 0o755)
@@ -149,8 +154,8 @@ def from_snapshots(s):
 
     d = s.run('attributes', 'mkdir -p a/b; chmod 700 a; echo secret >a/b/f; chown 1000 a/b; chmod 750 a/b; mkdir a/b/.snapshots/s; '
                             'rm a/b/f; chmod 755 a; chown 1001 a/b; setfacl -m u:2000:rx a/b')
-    refused('snapshot', 'restore', d + '/a/b', 's')
-    assert (os.stat(d + '/a/b').st_uid, mode(d + '/a/b'), os.listxattr(d + '/a/b')) == (1000, 0o700, [])
+    assert 'the owner 1000 and the mode 0750' in refused('snapshot', 'restore', d + '/a/b', 's')
+    assert (os.stat(d + '/a/b').st_uid, mode(d + '/a/b'), os.listxattr(d + '/a/b')) == (0, 0o700, [])
 
     d = s.run('unchanged', 'mkdir -p a/b; chmod 750 a; echo secret >a/b/f; mkdir .snapshots/s; rm a/b/f; chmod 700 a')
     assert 'more private' not in tercet('versions', d + '/a/b/f', '--restore=s') and mode(d + '/a/b/f') == 0o644
@@ -158,7 +163,7 @@ def from_snapshots(s):
 
 
 def by_a_user(s):
-    """The owner of the tree cannot make the directory as private as it was, so nothing returns to it."""
+    """The owner of the tree cannot change, or cannot look into, one of its directories."""
     for name, setup in {'foreign': 'chown 1001:1000 a; chmod 770 a', 'setgid': 'chown 1000:3000 a; chmod 2770 a'}.items():
         d = s.run('user-' + name, f'mkdir a; echo secret >a/f; chown -R 1000:1000 .; {setup}; mkdir .snapshots/s; rm a/f; chmod o+rx a')
         before = mode(d + '/a')
@@ -167,11 +172,15 @@ def by_a_user(s):
             assert result.returncode == 1 and 'a: is more open' in result.stderr, result
         assert not os.listdir(d + '/a') and mode(d + '/a') == before, name
 
+    d = s.run('user-colleague', 'mkdir -p p/a/b; chmod 700 p; echo >p/a/g; echo secret >p/a/b/f; chown -R 1000:1000 p; '
+                                'chown -R 1001 p/a/b; rm p/a/b/f; chmod 755 p; rm -r p/a')
+    assert tercet_as(1000, 'trash', 'restore', d + '/p/a', capture_output=True).returncode == 1 and not os.listdir(d + '/p/a/b')
+
     d = s.run('user-locked', 'mkdir -p a/b/c; chmod 700 a; echo secret >a/b/c/f; chown -R 1000:1000 .; mkdir a/b/.snapshots/s; '
                              'rm a/b/c/f; chmod 0 a/b/c; chmod 755 a')
     assert tercet_as(1000, 'snapshot', 'restore', d + '/a/b', 's', capture_output=True).returncode == 1
     assert read(d + '/a/b/c/f') == 'secret\n' and not guest_reads(d + '/a/b/c/f')
-    print('ok: a rollback leaves a directory alone that it cannot make private')
+    print('ok: a user is told what could not be restored privately')
 
 
 def main():
