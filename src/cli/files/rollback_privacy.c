@@ -76,7 +76,10 @@ static int restrict_current(struct run *x, const char *saved, const char *live)
         return -errno;
     if (!dir_narrow(saved, live, &narrow))
         narrow = (struct dir_access){.mode = is.st_mode, .uid = is.st_uid};
-    narrow.mode &= is_closed_top(x) ? ~OTHERS : ~0U;
+    if (is_closed_top(x)) {
+        narrow.mode &= ~OTHERS;
+        narrow.uid = was.st_uid == is.st_uid ? narrow.uid : geteuid();
+    }
     if (narrow.mode == is.st_mode && narrow.uid == is.st_uid)
         return 0;
     if (restore_limits_find(l->fd[LIVE], "", was.st_mode, &limits) < 0)
