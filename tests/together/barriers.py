@@ -40,12 +40,15 @@ def survey(model):
 
 def take_note(model):
     """Call this after each step. It does not know in which order a step has deleted files and changed directories."""
-    before, model.barriers = model.barriers, {}
+    earlier, before, model.barriers = model.earlier_barriers, model.barriers, {}
+    model.earlier_barriers = before
     for directory, above in survey(model).items():
         now = model.barriers[directory] = above | barrier_of([directory])
         for entry in directory.trash:
             if not entry.barriers and before.get(directory) == now and entry.node.inode and not entry.name_unsure:
                 entry.barrier = now
+            if not entry.barriers:      # Within the precision of the clocks, the deletion may seem to precede the previous step.
+                entry.barriers = frozenset([earlier.get(directory, now)])
             entry.barriers |= {now, before.get(directory, now)}
         for snapshot in directory.snapshots.values():
             snapshot.barrier_above = above if snapshot.barrier_above is None else snapshot.barrier_above

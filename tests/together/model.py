@@ -138,6 +138,7 @@ class Model:
         self.deleted_open = {}      # of each deleted file that is still open: its Charge, or None if it was below no quota
         self.locked = {}            # of each name in the write-once directory: how it was locked, and its content
         self.barriers = {}          # of each live or deleted directory, as of the previous step
+        self.earlier_barriers = {}  # and of the one before
 
     def trail(self, path):
         """The nodes from the root to @path. The last is None if the path does not exist."""

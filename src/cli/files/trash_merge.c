@@ -35,6 +35,7 @@ struct group {
     struct trash_entry *first;
     size_t n;
     size_t n_sources; /* deleted directories, moved to the front, whose content is still to be merged */
+    bool refused;     /* its newest entry could not be restored */
     bool restored;    /* the name came back just now ... */
     bool counted;     /* ... as a tree that was deleted whole, whose totals are in the report */
 };
@@ -240,8 +241,8 @@ static bool is_journal(const struct merge *m, const struct trash_entry *e)
     char *database = e->id && journal.database.n ? tc_asprintf("%.*s", (int)journal.database.n, journal.database.p) : NULL;
     const struct group *g = database ? bsearch(database, m->groups, m->n_groups, sizeof(*m->groups), group_by_name) : NULL;
     struct statx st;
-    bool spent = database && statx(m->fd, database, AT_SYMLINK_NOFOLLOW, STATX_BASIC_STATS | STATX_BTIME, &st) == 0 &&
-                 !journal_belongs(e, journal.kind, g, &st);
+    const bool exists = database && statx(m->fd, database, AT_SYMLINK_NOFOLLOW, STATX_BASIC_STATS | STATX_BTIME, &st) == 0;
+    const bool spent = exists ? !journal_belongs(e, journal.kind, g, &st) : g && g->refused; /* It is judged when that returns. */
 
     free(database);
     return spent;
@@ -273,6 +274,7 @@ static bool name_restore(struct merge *m, struct group *g, const struct trash_en
         m->report->left += e->in_deleted;
         return false;
     }
+    g->refused = true;
     if (r == -TC_E_ACCES && !m->t->to) {
         failed(m, e->path, "not restored: " HIDDEN_ADVICE, 0);
         return false;

@@ -256,8 +256,7 @@ int files_restore_deleted(struct request *rq, const struct path *path)
     }
     if (r == 0 && json_object_get(report, "left_private"))
         return exchange_error(rq->x, 409, "partly_private", "list its trash with ?removed, and use tercet trash restore --to on a mount",
-                              "the directory was restored without %" PRIu64 " of its entries, because it was more private when some "
-                              "of them were deleted", json_u64(report, "left_private", 0));
+                              "the directory was restored without some entries, because it was more private when they were deleted");
     r = r < 0 ? r : complete(rq, path, pathfs_last(&p), &protection);
     if (r == 0)
         version_respond(rq, over, replacement_report_withheld(rq, path, json_incref(report)));

@@ -43,26 +43,35 @@ struct barrier barrier_at(struct fsm *f, const struct inode *dir)
     return b;
 }
 
-/* An asynchronous deletion has the time of its call, and can arrive after another client has opened a directory above it. */
-struct barrier barrier_of_deletion(struct fsm *f, const struct inode *dir, bool is_private)
+/* When the path of @dir last lost a barrier, or 0. A later time than the present one is from before a reset of the clock. */
+static uint64_t last_opening(struct fsm *f, const struct inode *dir)
 {
-    const struct inode *at = f->now < f->clock ? dir : NULL;
+    uint64_t last = 0;
 
-    for (unsigned depth = 0; at && !is_private && depth < BARRIER_DEPTH; at = dir_above(f, at, ANCESTRY_FORMER), depth++)
-        is_private = f->now < at->opened && at->opened <= f->clock;
-    return is_private ? (struct barrier){.n = 1} : barrier_at(f, dir);
+    for (unsigned depth = 0; dir && depth < BARRIER_DEPTH; dir = dir_above(f, dir, ANCESTRY_FORMER), depth++)
+        last = dir->opened <= f->clock ? MAX(last, dir->opened) : last;
+    return last;
 }
 
+/* An asynchronous deletion can arrive after another client has opened a directory above it. */
+struct barrier barrier_of_deletion(struct fsm *f, const struct inode *dir, bool is_private)
+{
+    return is_private || (f->called && f->called < last_opening(f, dir)) ? (struct barrier){.n = 1} : barrier_at(f, dir);
+}
+
+/* The directory takes the times of its ancestors along, because it may be about to leave them. */
 static void note_change(struct fsm *f, struct inode *dir, struct dir_access access, const struct inode *parent)
 {
     const struct barrier before = barrier_at(f, dir);
+    uint64_t opened = last_opening(f, dir);
     struct barrier after = {0};
 
     barrier_add(&after, access);
     add_path(f, &after, before.n ? parent : NULL, 1);
-    if (!barrier_is_lost(&before, &after, 0))
+    opened = barrier_is_lost(&before, &after, 0) ? MAX(opened, f->now) : opened;
+    if (opened == dir->opened)
         return;
-    dir->opened = dir->opened <= f->clock ? MAX(dir->opened, f->now) : f->now; /* The cluster time may have been reset. */
+    dir->opened = opened;
     inode_dirty(f, dir);
 }
 
@@ -79,6 +88,17 @@ void barrier_note_move(struct fsm *f, struct inode *in, const struct inode *to)
         note_change(f, in, inode_access(f, in), to);
 }
 
+static void cache_fill(struct fsm *f, struct barrier_cache *cache, const struct inode *dir)
+{
+    cache->dir = dir->ino;
+    cache->barrier.n = 0;
+    for (unsigned depth = 0; dir && depth < BARRIER_DEPTH; depth++) {
+        if (may_be_private(dir))
+            barrier_add(&cache->barrier, inode_access(f, dir));
+        dir = dir == cache->top ? cache->destination : dir_above(f, dir, ANCESTRY_FORMER);
+    }
+}
+
 bool barrier_hid_entry(struct fsm *f, struct barrier_cache *cache, const struct inode *dir, const struct fsm_trash *t,
                        const struct inode *in, uint32_t caller)
 {
@@ -87,7 +107,7 @@ bool barrier_hid_entry(struct fsm *f, struct barrier_cache *cache, const struct 
     if (!t->barrier.n || !dir || !(in->mode & (S_IRWXG | S_IRWXO)))
         return false;
     if (cache->dir != dir->ino)
-        *cache = (struct barrier_cache){dir->ino, barrier_at(f, dir)};
+        cache_fill(f, cache, dir);
     if (!barrier_is_lost(&t->barrier, &cache->barrier, caller))
         return false;
     now = (struct barrier){0};

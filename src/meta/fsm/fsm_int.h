@@ -169,7 +169,7 @@ struct dir_shortcut {
     X(31, last_trashed)        /* a directory in a bucket: when its trash, or a directory in that, last got a file without a row */ \
     X(32, lost_from)           /* as in struct attr */ \
     X(33, traced_since)        /* a versioned directory: as in struct version_list_res */ \
-    X(34, left_private)        /* a deleted directory: its restore has left out an entry that was more private (PROTOCOL 14.9) */ \
+    X(34, left_private)        /* a deleted directory or the top of an assembly: a private entry has been left out (PROTOCOL 14.9) */ \
     X(35, took_private)        /* such an entry that has been assembled into a tree nevertheless, and the top of that tree */ \
     X(36, opened)              /* a directory: when a change of its permissions or its parent last lost a barrier */
 #define INODE_EXTENSION_MEMBER(tag, member) uint64_t member;
@@ -352,6 +352,7 @@ struct fsm {
     /* the entry being applied */
     uint64_t index, term;
     uint64_t now;
+    uint64_t called; /* the time of the system call whose asynchronous operation is being applied, even if that was resent; or 0 */
     uint64_t expected; /* command.expected */
     uint32_t resent;   /* while a resent operation is applied, the incarnation under which it was acknowledged; otherwise 0 */
     uint64_t asker;    /* command.key */
@@ -583,6 +584,7 @@ struct deletion {
     bool tree;         /* the inode is a directory that enters the trash with all its entries ... */
     uint64_t until;    /* ... and expires at this time */
     uint64_t earlier;  /* the time at which it was deleted with its tree, which is being dismantled now; otherwise 0 */
+    bool was_private;  /* It had lost its barrier when it was assembled into that tree (PROTOCOL 14.9). */
     uint64_t superseded, version_time; /* as in trash_item */
     bool hot_journal;                  /* see unlink_req */
     const struct deleter *by; /* NULL: not known */

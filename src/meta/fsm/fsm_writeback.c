@@ -294,7 +294,9 @@ static uint32_t operate_all(struct fsm *f, struct session *s, const struct strea
         uint64_t changes = f->changes;
 
         f->now = op->time ? MIN(op->time, f->clock) : f->clock; /* The leader has made sure that the clock is not behind. */
+        f->called = f->now;
         *ret_status = operate(f, s, req, op);
+        f->called = 0;
         if (*ret_status == 0 && op->type == MSG_MAKE)
             ino_used(&s->stream, op->ino);
         if (f->io_error < 0)

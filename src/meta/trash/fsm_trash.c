@@ -125,8 +125,7 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
         t.superseded = how->superseded;
         t.version_time = how->version_time;
         t.hot_journal = how->hot_journal;
-        t.barrier = barrier_of_deletion(f, dir, how->earlier && in->took_private);
-        in->took_private = false;
+        t.barrier = barrier_of_deletion(f, dir, how->was_private);
     }
     t.id = ++f->trash_id;
     t.until = MAX(retention_end(f, keep), holds ? contents : 0); /* A directory does not expire before its contents. */

@@ -117,9 +117,11 @@ static struct inode *entry_next(struct fsm *f, const struct inode *dir, uint64_t
 static void entry_delete(struct fsm *f, const struct dentry *e, struct inode *in, uint64_t removed)
 {
     const bool hot = journal_name_parse(e->name, in->mode).kind == JOURNAL_ROLLBACK; /* No commit has deleted it. */
+    const struct inode *top = in->took_private ? dir_top(f, e->dir) : NULL; /* The mark may be from an assembly that was completed. */
 
     trash_added(in); /* A directory comes back with the mtime that it has now. */
-    dentry_remove(f, e, in, &(struct deletion){.min_keep = ITEM_KEEP_SECONDS, .earlier = removed, .hot_journal = hot});
+    dentry_remove(f, e, in, &(struct deletion){.min_keep = ITEM_KEEP_SECONDS, .earlier = removed, .hot_journal = hot,
+                                               .was_private = top && top->took_private});
     inode_touch(f, e->dir);
     effect_add(f, FSM_LINKS_CHANGED, in->ino, 0);
 }

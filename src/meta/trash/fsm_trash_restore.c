@@ -22,7 +22,6 @@
 
 #define BEGUN_NS (3600 * NS_PER_S) /* A tree that is being restored does not expire for at least this long. */
 #define JOINED_MAX 512U            /* A subtree with more unfilled directories is dismantled in steps, instead of being taken over. */
-#define STAYED_ROWS_MAX 256U       /* of the items that stay in the trash, in a search for a newer one of some name */
 
 struct restore {
     const struct trash_req *req;
@@ -33,8 +32,6 @@ struct restore {
     struct fsm_trash t;
     struct work_budget extra; /* for the rows that an entry brings along; it ends a step early */
     struct barrier_cache barriers;
-    uint64_t stayed[TRASH_PAIRS_MAX]; /* The names that this step has left in the trash, which its iterators do not show. */
-    uint32_t n_stayed;
 };
 
 static void spend_rows(const struct fsm *f, struct restore *r, uint64_t rows)
@@ -152,33 +149,28 @@ static bool belongs(struct fsm *f, const struct restore *r, const struct inode *
     return t->removed >= r->req->since && t->until > t->removed && !(S_ISDIR(in->mode) && clone_tree_begun(f, in));
 }
 
-static uint64_t name_hash_in(const struct inode *dir, struct wire_str name)
+/* Why entries of a name have stayed in the trash. They are all newer than the one that is being restored. */
+enum { STAYED = 1, STAYED_PRIVATE = 2, STAYED_JOURNAL = 4 /* A journal of that database was private. */ };
+
+static struct key stayed_key(const struct inode *old, struct wire_str name)
 {
-    return XXH3_64bits_withSeed(name.p, name.n, dir->ino);
+    return key_trash(TRASH_SEARCHES, old->ino, XXH3_64bits_withSeed(name.p, name.n, old->ino) | UINT64_C(1) << 63 | 1);
 }
 
-/* Whether an entry called @name has stayed in the trash of @dir, or may have. All those are newer than the one that is being restored. */
-static bool has_stayed(struct fsm *f, struct restore *r, const struct inode *dir, struct wire_str name)
+static uint64_t stayed_of(struct fsm *f, const struct inode *old, struct wire_str name)
 {
-    const uint64_t hash = name_hash_in(dir, name);
-    struct row_bounds bounds;
-    struct kv_iter *it = trash_newest(f, &bounds, dir->ino);
-    bool found = false;
+    return row_get_u64(f, stayed_key(old, name));
+}
 
-    spend_rows(f, r, MIN(dir->trash.held, STAYED_ROWS_MAX));
-    for (uint32_t i = 0; i < r->n_stayed; i++)
-        found = found || r->stayed[i] == hash;
-    for (unsigned n = 0; !found && kv_iter_valid(it); kv_iter_prev(it), n++) {
-        struct fsm_trash newer;
+static void stayed_add(struct fsm *f, const struct inode *old, struct wire_str name, uint64_t why)
+{
+    const uint64_t le = htole64(stayed_of(f, old, name) | why);
 
-        found = n == STAYED_ROWS_MAX || !trash_decode(kv_iter_value(it), &newer) || name_hash_in(dir, newer.name) == hash;
-    }
-    row_iter_end(f, it);
-    return found;
+    row_put(f, stayed_key(old, name), &le, sizeof(le));
 }
 
 /* Entries are restored newest first, so a journal finds its database in @dir if it was deleted while that still existed. */
-static bool is_spent_journal(struct fsm *f, struct restore *r, const struct inode *old, const struct inode *dir, const struct fsm_trash *t)
+static bool is_spent_journal(struct fsm *f, const struct inode *old, const struct inode *dir, const struct fsm_trash *t)
 {
     const struct journal_name journal = journal_name_parse(t->name, t->mode);
     const struct inode *database;
@@ -191,7 +183,7 @@ static bool is_spent_journal(struct fsm *f, struct restore *r, const struct inod
     together = (old->trash.first && t->id >= old->trash.first) || (t->hot_journal && !t->session); /* or its tree was deleted whole */
     database = together ? fsm_inode_get(f, slot.ino) : NULL;
     return !database || !trash_journal_belongs(journal.kind, t->hot_journal, t->removed, database->mtime, database->btime) ||
-           (t->hot_journal && has_stayed(f, r, dir, journal.database));
+           (t->hot_journal && (stayed_of(f, old, journal.database) & STAYED)); /* The database has been replaced since. */
 }
 
 /* Is the entry @t, which would return to @dir, older than what its bucket last had under that key? */
@@ -201,10 +193,38 @@ static bool is_outdated(struct fsm *f, struct restore *r, const struct inode *di
            (t->superseded || version_follows_in_tree(f, r->to, r->req->name, r->in, dir, t, &r->extra));
 }
 
-/* Could @t take the name of a newer entry that has stayed in the trash because it was private? A journal follows its database instead. */
-static bool follows_private(struct fsm *f, struct restore *r, const struct inode *old, const struct inode *dir, const struct fsm_trash *t)
+static bool has_taken_private(struct fsm *f, const struct inode *tree)
 {
-    return old->left_private && journal_name_parse(t->name, t->mode).kind == JOURNAL_NONE && has_stayed(f, r, dir, t->name);
+    return tree->took_private && trash_state_of(f, tree->ino) == TREE_ASSEMBLING;
+}
+
+/* Would @t take the name of a newer entry that has stayed because it was private, or be separated from such a database or journal? */
+static bool follows_private(struct fsm *f, struct restore *r, const struct inode *old, const struct fsm_trash *t)
+{
+    const struct wire_str database = journal_name_parse(t->name, t->mode).database;
+
+    if (!old->left_private)
+        return false;
+    spend_rows(f, r, 2);
+    return (stayed_of(f, old, t->name) & (STAYED_PRIVATE | STAYED_JOURNAL)) ||
+           (database.n && (stayed_of(f, old, database) & STAYED_PRIVATE));
+}
+
+/* Notes that @t stays in the trash. The rows are deleted with @old. */
+static void note_staying(struct fsm *f, struct restore *r, struct inode *old, const struct fsm_trash *t, bool is_private)
+{
+    const struct wire_str database = journal_name_parse(t->name, t->mode).database;
+
+    if (fsm_level(f) < LEVEL_POSIX || r->req->since == UINT64_MAX)
+        return;
+    spend_rows(f, r, 2);
+    stayed_add(f, old, t->name, is_private ? STAYED | STAYED_PRIVATE : STAYED);
+    if (!is_private)
+        return;
+    if (database.n)
+        stayed_add(f, old, database, STAYED_JOURNAL);
+    old->left_private = r->in->left_private = true;
+    inode_dirty(f, r->in);
 }
 
 /* The entry @t, which leads to @in, is not restored. It stays in the trash of its directory, which is @dir now. */
@@ -242,20 +262,17 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
 {
     struct inode *root = r->in, *in = fsm_inode_get(f, t->ino);
     struct dslot slot;
-    bool back, hidden;
+    bool back, hidden, held_back;
 
     if (!in || dslot_find(f, dir->ino, t->name, &slot) < 0) {
         io_fail(f, -TC_E_DAMAGED);
         return;
     }
-    back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, r, old, dir, t) && !is_outdated(f, r, dir, t) &&
+    back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, old, dir, t) && !is_outdated(f, r, dir, t) &&
            !would_contain_itself(f, in, dir);
-    hidden = back && barrier_hid_entry(f, &r->barriers, dir, t, in, r->req->uid);
-    if (back && r->req->if_private && (hidden || follows_private(f, r, old, dir, t))) {
-        back = false;
-        old->left_private = true;
-        r->res->left_private++;
-    }
+    hidden = back && (barrier_hid_entry(f, &r->barriers, dir, t, in, r->req->uid) || has_taken_private(f, in));
+    held_back = back && r->req->if_private && (hidden || follows_private(f, r, old, t));
+    back = back && !held_back;
     r->obstacle = back ? obstacle_of(f, in, root) : NULL;
     if (back && !r->obstacle && !parts_fit(f, r, in))
         r->obstacle = in;
@@ -263,13 +280,13 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
         return;
     trash_unlist(f, old, t);
     if (!back) {
-        ASSERT(r->n_stayed < ARRAY_SIZE(r->stayed));
-        r->stayed[r->n_stayed++] = name_hash_in(dir, t->name);
+        note_staying(f, r, old, t, held_back);
         part_stays(f, dir, t, in);
         return;
     }
-    if (hidden) { /* It would get a new barrier if the tree were dismantled. */
-        root->took_private = in->took_private = true;
+    if (hidden || (S_ISDIR(in->mode) && in->nlink && in->left_private)) {
+        root->took_private |= hidden; /* The entry would get a new barrier if the tree were dismantled. */
+        root->left_private |= in->nlink && in->left_private;
         inode_dirty(f, root);
     }
     if (S_ISDIR(in->mode) && inode_is(in, STANDING_TRASHED)) {
@@ -287,6 +304,8 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
     } else {
         if (S_ISDIR(in->mode))
             parts_join(f, in, root);
+        in->took_private |= hidden;
+        in->left_private = false;
         name_put(f, dir, slot.cookie, t->name, in);
         inode_returns(f, in, t->removed);
         quota_restored(f, in, dir, r->to);
@@ -331,6 +350,7 @@ static bool tree_fill(struct fsm *f, struct restore *r)
     uint32_t n = 0;
 
     r->extra = work_budget_exact();
+    r->barriers = (struct barrier_cache){.top = r->req->if_private ? root : NULL, .destination = r->to};
     pending_begin(f);
     for (; n < trash_step_names(f) && kv_iter_valid(it) && !f->io_error; kv_iter_next(it)) {
         struct inode *old = fsm_inode_get(f, key_get_u64(kv_iter_key(it), 10)), *dir = NULL;
@@ -464,8 +484,7 @@ static int restore_check(struct fsm *f, const struct trash_req *req, struct rest
         return -TC_E_EXIST;
     if (is_named_outdated(f, r))
         return -TC_E_CHANGED;
-    if (req->if_private && ((r->in->took_private && trash_state_of(f, r->in->ino) == TREE_ASSEMBLING) ||
-                            barrier_hid_entry(f, &r->barriers, r->to, &r->t, r->in, req->uid)))
+    if (req->if_private && (has_taken_private(f, r->in) || barrier_hid_entry(f, &r->barriers, r->to, &r->t, r->in, req->uid)))
         return -TC_E_ACCES;
     if (ns_links_exhausted(&(S_ISDIR(r->in->mode) ? r->to : r->in)->ns, fsm_level(f)))
         return -TC_E_MLINK;
@@ -548,7 +567,8 @@ static int restore_step(struct fsm *f, struct restore *r)
     }
     if (S_ISDIR(r->in->mode))
         trash_mark_drop(f, r->in->ino);
-    r->in->took_private = false;
+    res->left_private = r->in->left_private; /* Another client may have begun the restore. */
+    r->in->took_private = r->in->left_private = false;
     trash_unlist(f, r->from, &r->t);
     if (r->from != r->to ||
         (S_ISDIR(r->in->mode) && slice_cmp(slice_of(r->t.name.p, r->t.name.n), slice_of(r->req->name.p, r->req->name.n)) != 0))

@@ -77,6 +77,7 @@ enum trash_rows {
     TRASH_PARTS = 'p', /* top of a tree being restored, deleted directory in it: that directory's new inode */
     TRASH_QUOTAS = 'q', /* deleted directory, 0: the limits of its quota */
     TRASH_SEARCHES = 's', /* deleted directory, hash of a name: the ID from which the search for that name continues downwards */
+    /* With the highest bit of the hash set, such a row says that the directory's restore has left an entry of that name in the trash. */
     TRASH_TIMES = 't', /* expiry time, id: directory */
 };
 void trash_open(struct fsm *f);

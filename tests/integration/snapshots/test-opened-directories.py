@@ -3,6 +3,7 @@
 """Tests that no restore in place exposes a file whose directories have been opened to further users since it was saved."""
 import json
 import os
+import signal
 import stat
 import subprocess
 
@@ -45,7 +46,8 @@ class Site:
         os.chmod(c.dir, 0o755)
         self.cluster, self.files = c, Gateway(c)
         self.files.start_healthy()
-        self.root = c.mount().path
+        self.mount = c.mount()
+        self.root = self.mount.path
 
     def run(self, name, script):
         """Runs @script in the directory @name, which it returns."""
@@ -121,6 +123,16 @@ def in_deleted_trees(s):
     print('ok: a tree returns without what was deleted while it was private')
 
 
+def among_many(s):
+    """The restore takes several steps, and still knows which names it has left in the trash."""
+    d = s.run('many', 'mkdir a; cd a; for f in public db-journal; do echo >$f; rm $f; done; chmod 700 .; '
+                      'echo >db; rm db; for i in $(seq 600); do echo >$i; rm $i; done; chmod 755 .; rm -r ../a')
+    assert s.post(d + '/a?restore')[0] == 409 and os.listdir(d + '/a') == ['public']
+    refused('trash', 'restore', d + '/a')
+    assert os.listdir(d + '/a') == ['public']
+    print('ok: a journal stays in the trash with its private database, and older public files return')
+
+
 def by_another_client(s):
     """The deletions are asynchronous, and another client opens a directory above them as soon as they have returned."""
     other = s.cluster.mount('other').path
@@ -133,6 +145,21 @@ def by_another_client(s):
                 act(f'{d}/p/a/b/c/{i}')
         reopen(f'{other}/race-{n}')
         assert refused('trash', 'restore', d).count('more private') == 20, n
+
+    d = s.run('paused', 'mkdir -m700 p; mkdir p/a')
+    os.makedirs(d + '/p/a/b/c')
+    for act in lambda path: write(path, 'secret'), os.unlink:
+        for i in range(20):
+            act(f'{d}/p/a/b/c/{i}')
+    s.mount.signal(signal.SIGSTOP)
+    try:    # The listing revokes the delegation, so that the deletions have to be sent again.
+        subprocess.run(['sh', '-ec', 'chmod 755 p; mv p/a a; ls a/b/c'], cwd=other + '/paused', check=True, stdout=subprocess.DEVNULL)
+    finally:
+        s.mount.signal(signal.SIGCONT)
+    assert not os.listdir(d + '/a/b/c')
+    subprocess.run(['sync', d + '/a/b/c'], check=True)
+    refused('trash', 'restore', d)
+    assert not os.listdir(d + '/a/b/c')
     print('ok: a deletion on one client precedes the opening of its directory on another')
 
 
@@ -189,7 +216,7 @@ def main():
     with Cluster(1, 3, cluster_conf='pg_count=16') as c:
         c.start()
         site = Site(c)
-        for step in suite.chosen(from_the_trash, in_deleted_trees, by_another_client, from_snapshots, by_a_user):
+        for step in suite.chosen(from_the_trash, in_deleted_trees, among_many, by_another_client, from_snapshots, by_a_user):
             step(site)
 
 
