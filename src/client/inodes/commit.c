@@ -59,6 +59,7 @@ static void commit_item(struct inode *i, struct commit_item *it)
         it->cut_size = x->rec->committed_size;
         it->cut_mtime = x->rec->committed_mtime;
         it->cut_blocks = x->cut_blocks;
+        it->cut_time = x->cut_time ? x->cut_time : x->rec->mtime;
         it->has_deleter = x->has_cut_uid;
         it->deleter.uid = x->cut_uid;
         it->blocks = 0;

@@ -163,6 +163,7 @@ struct xlease {
     uint64_t cut_at;     /* env_now() of the last cut to nothing */
     uint64_t scratch_until; /* content that is truncated before this time leaves no version; fsync sets it to 0 */
     int64_t cut_blocks;  /* new_blocks of the content that the held cut removed */
+    uint64_t cut_time;   /* the cluster time of the deferred truncate; 0 after a takeover of the mount */
     bool has_cut_uid;    /* cut_uid is known; a takeover of the mount forgets it */
     uint32_t cut_uid;    /* the user who made the deferred truncate, for the trash */
     bool truncating;     /* no block is sent */

@@ -241,6 +241,7 @@ void lost_lease_regained(struct tc_client *c, struct inode *i)
     if (old->rec->cut) { /* The servers still have the content from before the deferred truncation (PROTOCOL 5.6). */
         x->rec->cut = MAX(old->rec->cut, x->rec->size + 1);
         x->cut_at = old->cut_at;
+        x->cut_time = old->cut_time;
         x->has_cut_uid = old->has_cut_uid;
         x->cut_uid = old->cut_uid;
         x->rec->truncate_skips_version = old->rec->truncate_skips_version;

@@ -203,6 +203,7 @@ bool truncate_defer(struct setattr_call *s)
     if (!x->rec->cut) {
         x->rec->cut = MAX(x->rec->size_max, x->rec->size) + 1;
         x->cut_at = env_now(c->env);
+        x->cut_time = session_time(&c->link);
         x->rec->new_blocks = -(int64_t)i->attr.blocks;
         x->rec->size_acked = 0;
     }

@@ -711,7 +711,8 @@ enum commit_action { COMMIT_KEEP = 0, COMMIT_DOWNGRADE = 1 /* to S */, COMMIT_RE
     F(u64, replaced, 21, false)    /* 1 + the blocks of older generations overwritten since the last commit (13.18); 0: unknown */ \
     F(u64, cut_size, 25, false) F(u64, cut_mtime, 26, false) /* of what the cut removed; LEVEL_RETENTION */ \
     F(i64, cut_blocks, 27, false)  /* likewise */ \
-    S(deleter, deleter, 28, false) /* with cut: who truncated the file; LEVEL_SAFEGUARDS */
+    S(deleter, deleter, 28, false) /* with cut: who truncated the file; LEVEL_SAFEGUARDS */ \
+    F(u64, cut_time, 29, false)    /* with cut: when that was (14.9); LEVEL_POSIX */
 WIRE_DECLARE(commit_item, COMMIT_ITEM)
 
 #define COMMIT_ITEMS_MAX 256 /* of one request */

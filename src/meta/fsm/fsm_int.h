@@ -352,7 +352,7 @@ struct fsm {
     /* the entry being applied */
     uint64_t index, term;
     uint64_t now;
-    uint64_t called; /* the time of the system call whose asynchronous operation is being applied, even if that was resent; or 0 */
+    uint64_t called; /* the time of the system call whose deferred effect is being applied, even if that was resent; or 0 */
     uint64_t expected; /* command.expected */
     uint32_t resent;   /* while a resent operation is applied, the incarnation under which it was acknowledged; otherwise 0 */
     uint64_t asker;    /* command.key */

@@ -301,13 +301,15 @@ static void commit_values(struct fsm *f, struct inode *in, const struct commit_i
 static void commit_cut(struct fsm *f, struct inode *in, const struct commit_item *it)
 {
     bool retention = fsm_level(f) >= LEVEL_RETENTION;
-    uint64_t size_max = it->cut - 1;
+    uint64_t size_max = it->cut - 1, called = f->called;
     struct fsm_effect *e;
 
     if (retention && it->cut_size)
         commit_values(f, in, &(struct commit_item){.has_size = true, .size = MIN(it->cut_size, in->lease.reach), .mtime = it->cut_mtime,
                                                    .blocks = it->cut_blocks, .epoch = it->epoch, .vseq = it->vseq});
+    f->called = it->cut_time;
     version_before_truncate(f, in, retention && it->unkept, DELETER_OF(it));
+    f->called = called;
     e = effect_add(f, FSM_X_EPOCH, in->ino, in->lease.session);
     in->since = MAX(MAX(in->since, in->size), MIN(size_max, in->lease.reach));
     in->bound = MAX(in->bound, in->since);

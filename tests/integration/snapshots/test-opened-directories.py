@@ -72,6 +72,11 @@ def from_the_trash(s):
         tercet('trash', 'restore', path, '--to=' + path)
         assert guest_reads(d + '/a/b/f'), name
 
+    d = s.run('truncated', 'mkdir -m700 a; echo secret >a/f; sync a/f; exec 3>a/f; chmod 755 a; echo public >&3; exec 3>&-; sync a/f')
+    item, = json.loads(tercet('trash', 'list', '--json', d))['removed']
+    os.rename(d + '/a/f', d + '/a/g')
+    refused('trash', 'restore', d + '/a/f', f'--id={item["id"]}')
+
     for name, change in {'closed-again': 'chmod 755 a; chmod 750 a', 'narrowed': 'chmod 700 a', 'renamed': 'mv a/b a/c; mv a/c a/b',
                          'other-guard': 'chmod 755 a; chmod 750 a/b', 'writable': 'chmod g+w a', 'revoked': 'setfacl -b a'}.items():
         d = s.run('trash-' + name, f'mkdir -p a/b; chmod 750 a; setfacl -m u:1000:rx a; echo secret >a/b/f; rm a/b/f; {change}')
