@@ -35,7 +35,7 @@ bool dir_access_is_open(const struct dir_access *dir)
     return (dir->mode & DIR_ADMITS) == DIR_ADMITS && (!dir->acl_hash || dir->acl_floor == ALL_BITS);
 }
 
-/* Sets @out to @dir with the grants that are in effect. Returns false if those are unknown. The kernel ignores an ACL with an empty mask. */
+/* Sets @out to @dir with the grants that are in effect, or returns false if those are unknown. An empty mask disables an ACL. */
 static bool effective(const struct dir_access *dir, struct dir_access *out)
 {
     const uint8_t mask = (dir->mode >> 3) & ALL_BITS;

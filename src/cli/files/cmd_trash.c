@@ -293,7 +293,7 @@ static int run(struct context *c)
 
 static const struct cli_option options[] = {
     {.name = "since", .value = "TIME", .text = "only files deleted since TIME, such as 10:00, yesterday or 2h", .string = &since},
-    {.name = "to", .value = "PLACE", .text = "into this directory, or under this new name; PATH itself restores in place", .string = &trash.to},
+    {.name = "to", .value = "PLACE", .text = "into this directory, under this new name, or in place if it is PATH", .string = &trash.to},
     {.name = "id", .value = "N", .text = "only the entry with this ID, as shown by list --json", .number = &trash.id},
     {0},
 };
