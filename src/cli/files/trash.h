@@ -41,6 +41,7 @@ struct trash_entry {
     bool hot_journal; /* as in trash_item */
     bool in_deleted;  /* the directory that holds it is deleted too */
     bool was_hidden;  /* a directory above it was more private than the one that has its path now */
+    bool is_marked;   /* the servers have found that of its own directories; they judge a file again when it is restored */
     int fd;           /* the live directory through which it was found; borrowed */
     char *path;       /* relative to the directory that was listed */
     char *by;         /* who deleted it, for people */

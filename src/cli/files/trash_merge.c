@@ -35,7 +35,7 @@ struct group {
     struct trash_entry *first;
     size_t n;
     size_t n_sources; /* deleted directories, moved to the front, whose content is still to be merged */
-    bool refused;     /* its newest entry could not be restored */
+    bool refused;     /* its newest entry is a regular file that could not be restored */
     bool restored;    /* the name came back just now ... */
     bool counted;     /* ... as a tree that was deleted whole, whose totals are in the report */
 };
@@ -105,7 +105,7 @@ static int restore(struct trash *t, const struct trash_entry *e, int fd, const c
     report->withheld = report->withheld || restore_limits_find_withheld(fd, name);
     report->newest = res.newest;
     report->dismantled = res.id != 0;
-    report->whole = e->whole && res.ino == e->ino;
+    report->whole = e->whole && res.ino == e->ino && !res.left_private;
     if (report->whole) {
         report->files += e->files;
         report->bytes += e->bytes;
@@ -253,15 +253,33 @@ static bool is_wanted(const struct merge *m, const struct trash_entry *e)
     return e->removed >= m->t->since && !e->before_tree && !is_journal(m, e);
 }
 
+/* Returns whether the database @e may need a journal that will be refused as private. */
+static bool has_hidden_journal(const struct merge *m, const struct trash_entry *e)
+{
+    bool found = false;
+
+    for (enum journal_kind kind = JOURNAL_ROLLBACK; kind < JOURNAL_SHM && S_ISREG(e->mode) && !m->t->to && !found; kind++) {
+        char *name = tc_asprintf("%s%s", e->path, journal_suffix(kind));
+        const struct group *g = bsearch(name, m->groups, m->n_groups, sizeof(*m->groups), group_by_name);
+        const struct trash_entry *j = g ? g->first : NULL;
+
+        found = j && j->is_marked && S_ISREG(j->mode) && j->dir == e->dir && j->removed >= m->t->since &&
+                (j->id > e->id || (e->removed < j->removed + RUN_NS && (kind == JOURNAL_WAL || j->hot_journal)));
+        free(name);
+    }
+    return found;
+}
+
 /* Restores @e if its name is free. Returns true if the name now leads to a directory. */
 static bool name_restore(struct merge *m, struct group *g, const struct trash_entry *e)
 {
-    bool look = m->fresh || e->replaced || S_ISDIR(e->mode); /* otherwise the name is most likely free */
+    const bool stays = has_hidden_journal(m, e);
+    bool look = m->fresh || e->replaced || S_ISDIR(e->mode) || stays; /* otherwise the name is most likely free */
     struct stat st;
     int r = -TC_E_EXIST;
 
     if (!look || fstatat(m->fd, e->path, &st, AT_SYMLINK_NOFOLLOW) < 0)
-        r = restore(m->t, e, m->fd, e->path, m->path, m->report);
+        r = stays ? -TC_E_ACCES : restore(m->t, e, m->fd, e->path, m->path, m->report);
     if (r == 0) {
         if (m->report->dismantled)
             items_learn(m, e);
@@ -274,7 +292,7 @@ static bool name_restore(struct merge *m, struct group *g, const struct trash_en
         m->report->left += e->in_deleted;
         return false;
     }
-    g->refused = true;
+    g->refused = S_ISREG(e->mode);
     if (r == -TC_E_ACCES && !m->t->to) {
         failed(m, e->path, "not restored: " HIDDEN_ADVICE, 0);
         return false;

@@ -277,9 +277,9 @@ static void restore_path(struct restoring *r)
         REFUSE(r, FAIL_REFUSED, HIDDEN_ADVICE);
     else
         restored = restore_entry(r);
-    if (r->report.left_private && !r->report.missing) /* The walk names only those that the caller may see. */
-        REFUSE(r, FAIL_INCOMPLETE, "some of its entries are still in the trash, because their directories were more private when they "
-               "were deleted");
+    if (r->report.left_private && r->report.uncounted) /* The walk restores or names them, where it may enter. */
+        REFUSE(r, FAIL_INCOMPLETE, "entries of directories that you cannot read may still be in the trash, because those were more "
+               "private when they were deleted");
     if (restored && !merges && r->report.uncounted) {
         r->report.files = MAX(r->report.files, r->entry->files);
         r->report.bytes = MAX(r->report.bytes, r->entry->bytes);

@@ -88,17 +88,6 @@ void barrier_note_move(struct fsm *f, struct inode *in, const struct inode *to)
         note_change(f, in, inode_access(f, in), to);
 }
 
-static void cache_fill(struct fsm *f, struct barrier_cache *cache, const struct inode *dir)
-{
-    cache->dir = dir->ino;
-    cache->barrier.n = 0;
-    for (unsigned depth = 0; dir && depth < BARRIER_DEPTH; depth++) {
-        if (may_be_private(dir))
-            barrier_add(&cache->barrier, inode_access(f, dir));
-        dir = dir == cache->top ? cache->destination : dir_above(f, dir, ANCESTRY_FORMER);
-    }
-}
-
 bool barrier_hid_entry(struct fsm *f, struct barrier_cache *cache, const struct inode *dir, const struct fsm_trash *t,
                        const struct inode *in, uint32_t caller)
 {
@@ -107,7 +96,7 @@ bool barrier_hid_entry(struct fsm *f, struct barrier_cache *cache, const struct 
     if (!t->barrier.n || !dir || !(in->mode & (S_IRWXG | S_IRWXO)))
         return false;
     if (cache->dir != dir->ino)
-        cache_fill(f, cache, dir);
+        *cache = (struct barrier_cache){dir->ino, barrier_at(f, dir)};
     if (!barrier_is_lost(&t->barrier, &cache->barrier, caller))
         return false;
     now = (struct barrier){0};

@@ -19,7 +19,6 @@ void barrier_note_move(struct fsm *f, struct inode *in, const struct inode *to);
 
 /* The barrier of the directory that was examined last. Zero it before a step in which no directory changes its permissions. */
 struct barrier_cache {
-    const struct inode *top, *destination; /* optional: a tree that counts as being in that directory already */
     uint64_t dir;
     struct barrier barrier;
 };

@@ -158,6 +158,7 @@ uint64_t trash_tree(struct fsm *f, struct inode *dir, struct wire_str name, stru
     trash_put(f, &t);
     hold(f, dir, &t, f->now, dir->mtime);
     in->trash.names = 1;
+    in->took_private = false; /* It may have been part of an assembly, but is not the top of one. */
     in->parent = INO_ROOT;
     f->trash_names++;
     inode_dirty(f, dir);

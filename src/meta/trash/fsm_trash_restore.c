@@ -150,7 +150,12 @@ static bool belongs(struct fsm *f, const struct restore *r, const struct inode *
 }
 
 /* Why entries of a name have stayed in the trash. They are all newer than the one that is being restored. */
-enum { STAYED = 1, STAYED_PRIVATE = 2, STAYED_JOURNAL = 4 /* A journal of that database was private. */ };
+enum {
+    STAYED = 1,
+    STAYED_PRIVATE = 2,
+    STAYED_JOURNAL = 4,  /* A journal of that database was private. */
+    STAYED_DATABASE = 8, /* The private entry was a regular file. */
+};
 
 static struct key stayed_key(const struct inode *old, struct wire_str name)
 {
@@ -206,8 +211,8 @@ static bool follows_private(struct fsm *f, struct restore *r, const struct inode
     if (!old->left_private)
         return false;
     spend_rows(f, r, 2);
-    return (stayed_of(f, old, t->name) & (STAYED_PRIVATE | STAYED_JOURNAL)) ||
-           (database.n && (stayed_of(f, old, database) & STAYED_PRIVATE));
+    return (stayed_of(f, old, t->name) & (STAYED_PRIVATE | (S_ISREG(t->mode) ? STAYED_JOURNAL : 0))) ||
+           (database.n && (stayed_of(f, old, database) & STAYED_DATABASE));
 }
 
 /* Notes that @t stays in the trash. The rows are deleted with @old. */
@@ -218,7 +223,7 @@ static void note_staying(struct fsm *f, struct restore *r, struct inode *old, co
     if (fsm_level(f) < LEVEL_POSIX || r->req->since == UINT64_MAX)
         return;
     spend_rows(f, r, 2);
-    stayed_add(f, old, t->name, is_private ? STAYED | STAYED_PRIVATE : STAYED);
+    stayed_add(f, old, t->name, is_private ? STAYED | STAYED_PRIVATE | (S_ISREG(t->mode) ? STAYED_DATABASE : 0) : STAYED);
     if (!is_private)
         return;
     if (database.n)
@@ -271,7 +276,7 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
     back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, old, dir, t) && !is_outdated(f, r, dir, t) &&
            !would_contain_itself(f, in, dir);
     hidden = back && (barrier_hid_entry(f, &r->barriers, dir, t, in, r->req->uid) || has_taken_private(f, in));
-    held_back = back && r->req->if_private && (hidden || follows_private(f, r, old, t));
+    held_back = back && ((hidden && r->req->if_private) || follows_private(f, r, old, t));
     back = back && !held_back;
     r->obstacle = back ? obstacle_of(f, in, root) : NULL;
     if (back && !r->obstacle && !parts_fit(f, r, in))
@@ -350,7 +355,6 @@ static bool tree_fill(struct fsm *f, struct restore *r)
     uint32_t n = 0;
 
     r->extra = work_budget_exact();
-    r->barriers = (struct barrier_cache){.top = r->req->if_private ? root : NULL, .destination = r->to};
     pending_begin(f);
     for (; n < trash_step_names(f) && kv_iter_valid(it) && !f->io_error; kv_iter_next(it)) {
         struct inode *old = fsm_inode_get(f, key_get_u64(kv_iter_key(it), 10)), *dir = NULL;

@@ -114,6 +114,12 @@ def in_deleted_trees(s):
     tercet('trash', 'restore', d + '/p/a', f'--to={d}/new')
     assert sorted(os.listdir(d + '/new')) == ['db', 'db-wal', 'other']
 
+    d = s.run('log', 'mkdir -m700 a; cd a; echo >db; chmod 600 db; echo >db-wal; rm db db-wal; chmod 755 .; echo >other; rm -r ../a')
+    refused('trash', 'restore', d + '/a')
+    assert os.listdir(d + '/a') == ['other']
+    tercet('trash', 'restore', d + '/a', f'--to={d}/a')
+    assert sorted(os.listdir(d + '/a')) == ['db', 'db-wal', 'other']
+
     d = s.run('whole', 'mkdir -p a/b; chmod 700 a; echo secret >a/b/f')
     assert s.files.ask('DELETE', '/files/whole/a/b?recursive') == 204
     os.chmod(d + '/a', 0o755)
