@@ -43,35 +43,41 @@ struct barrier barrier_at(struct fsm *f, const struct inode *dir)
     return b;
 }
 
-/* When the path of @dir last lost a barrier, or 0. A later time than the present one is from before a reset of the clock. */
-static uint64_t last_opening(struct fsm *f, const struct inode *dir)
+/* When the path of @dir last lost a barrier, as far as @session is concerned, or 0. A future time is from before a reset of the clock. */
+static uint64_t last_opening(struct fsm *f, const struct inode *dir, uint64_t session)
 {
     uint64_t last = 0;
 
-    for (unsigned depth = 0; dir && depth < BARRIER_DEPTH; dir = dir_above(f, dir, ANCESTRY_FORMER), depth++)
-        last = dir->opened <= f->clock ? MAX(last, dir->opened) : last;
+    for (unsigned depth = 0; dir && depth < BARRIER_DEPTH; dir = dir_above(f, dir, ANCESTRY_FORMER), depth++) {
+        const uint64_t time = dir->opened_by && dir->opened_by != session ? dir->opened_applied : dir->opened;
+
+        last = time <= f->clock ? MAX(last, time) : last;
+    }
     return last;
 }
 
 /* An asynchronous deletion can arrive after another client has opened a directory above it. */
 struct barrier barrier_of_deletion(struct fsm *f, const struct inode *dir, bool is_private)
 {
-    return is_private || (f->called && f->called < last_opening(f, dir)) ? (struct barrier){.n = 1} : barrier_at(f, dir);
+    return is_private || (f->called && f->called < last_opening(f, dir, f->res->session)) ? (struct barrier){.n = 1} : barrier_at(f, dir);
 }
 
 /* The directory takes the times of its ancestors along, because it may be about to leave them. */
 static void note_change(struct fsm *f, struct inode *dir, struct dir_access access, const struct inode *parent)
 {
     const struct barrier before = barrier_at(f, dir);
-    uint64_t opened = last_opening(f, dir);
+    uint64_t own = last_opening(f, dir, f->res->session), others = last_opening(f, dir, 0);
     struct barrier after = {0};
 
     barrier_add(&after, access);
     add_path(f, &after, before.n ? parent : NULL, 1);
-    opened = barrier_is_lost(&before, &after, 0) ? MAX(opened, f->now) : opened;
-    if (opened == dir->opened)
-        return;
-    dir->opened = opened;
+    if (barrier_is_lost(&before, &after, 0)) {
+        own = MAX(own, f->now);
+        others = f->clock; /* The clocks of two clients can differ by more than the time between their calls. */
+    }
+    dir->opened = own;
+    dir->opened_by = own == others ? 0 : f->res->session;
+    dir->opened_applied = own == others ? 0 : others;
     inode_dirty(f, dir);
 }
 

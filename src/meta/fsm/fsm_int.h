@@ -171,7 +171,9 @@ struct dir_shortcut {
     X(33, traced_since)        /* a versioned directory: as in struct version_list_res */ \
     X(34, left_private)        /* a deleted directory or the top of an assembly: a private entry has been left out (PROTOCOL 14.9) */ \
     X(35, took_private)        /* such an entry that has been assembled into a tree nevertheless, and the top of that tree */ \
-    X(36, opened)              /* a directory: when a change of its permissions or its parent last lost a barrier */
+    X(36, opened)              /* a directory: when a change of its permissions or its parent last lost a barrier ... */ \
+    X(37, opened_by)           /* ... by the clock of this session, if the change was asynchronous ... */ \
+    X(38, opened_applied)      /* ... and then also when it was applied, which counts for all other sessions */
 #define INODE_EXTENSION_MEMBER(tag, member) uint64_t member;
 
 struct inode {
