@@ -31,7 +31,7 @@ struct trash_entry {
      * deletion and expiry, and `files` and `bytes` are the totals of a directory.
      */
     uint64_t dir, id, ino, removed, until, files, bytes;
-    uint64_t btime, superseded, version_time, entered, lost_from;
+    uint64_t btime, mtime, superseded, version_time, entered, lost_from;
     uint64_t item; /* if `id` is 0, the ID that the entry received when its tree was dismantled; 0: not known */
     uint32_t mode, owner, group;
     uint64_t acl_hash;

@@ -73,7 +73,7 @@ static void entries_add(struct trash_entries *l, const struct trash_item *it, in
         .btime = it->btime, .superseded = it->superseded, .version_time = it->version_time, .hot_journal = it->hot_journal,
         .owner = it->uid, .group = it->gid, .acl_hash = it->acl_hash, .entered = it->entered, .lost_from = it->lost_from,
         .bytes = it->bytes, .mode = it->mode, .whole = it->whole, .replaced = it->replaced, .fd = fd,
-        .was_hidden = it->was_hidden && S_ISDIR(it->mode), .is_marked = it->was_hidden,
+        .was_hidden = it->was_hidden && S_ISDIR(it->mode), .is_marked = it->was_hidden, .mtime = it->mtime,
         .path = tc_asprintf("%.*s%s%.*s", (int)it->path.n, it->path.n ? it->path.p : "", it->path.n ? "/" : "",
                             (int)it->name.n, it->name.p),
         .client = tc_asprintf("%.*s", (int)it->by.n, it->by.n ? it->by.p : "")};

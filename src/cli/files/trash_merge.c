@@ -257,17 +257,20 @@ static bool is_wanted(const struct merge *m, const struct trash_entry *e)
 static bool has_hidden_journal(const struct merge *m, const struct trash_entry *e)
 {
     bool found = false;
+    struct stat st;
 
-    for (enum journal_kind kind = JOURNAL_ROLLBACK; kind < JOURNAL_SHM && S_ISREG(e->mode) && !m->t->to && !found; kind++) {
+    for (enum journal_kind kind = JOURNAL_ROLLBACK; kind < JOURNAL_SHM && S_ISREG(e->mode) && e->id && !m->t->to && !found; kind++) {
         char *name = tc_asprintf("%s%s", e->path, journal_suffix(kind));
         const struct group *g = bsearch(name, m->groups, m->n_groups, sizeof(*m->groups), group_by_name);
         const struct trash_entry *j = g ? g->first : NULL;
 
-        found = j && j->is_marked && S_ISREG(j->mode) && j->dir == e->dir && j->removed >= m->t->since &&
-                (j->id > e->id || (e->removed < j->removed + RUN_NS && (kind == JOURNAL_WAL || j->hot_journal)));
+        found = j && j->is_marked && S_ISREG(j->mode) && j->dir == e->dir && j->removed >= m->t->since && !j->before_tree &&
+                (j->id > e->id ||
+                 (e->removed < j->removed + RUN_NS && trash_journal_belongs(kind, j->hot_journal, j->removed, e->mtime, e->btime)));
         free(name);
     }
-    return found;
+    /* The mark of an entry in a deleted directory says nothing about the directory that has replaced that. */
+    return found && !(e->in_deleted && fstat(m->fd, &st) == 0 && !(st.st_mode & (S_IRWXG | S_IRWXO)) && st.st_uid == e->owner);
 }
 
 /* Restores @e if its name is free. Returns true if the name now leads to a directory. */

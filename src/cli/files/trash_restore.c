@@ -277,9 +277,10 @@ static void restore_path(struct restoring *r)
         REFUSE(r, FAIL_REFUSED, HIDDEN_ADVICE);
     else
         restored = restore_entry(r);
-    if (r->report.left_private && r->report.uncounted) /* The walk restores or names them, where it may enter. */
-        REFUSE(r, FAIL_INCOMPLETE, "entries of directories that you cannot read may still be in the trash, because those were more "
-               "private when they were deleted");
+    /* The walk restores or names what the servers have left, except in unreadable directories and beside a database that is back. */
+    if (r->report.left_private && (r->report.uncounted || (r->report.journals && !r->report.missing)))
+        REFUSE(r, FAIL_INCOMPLETE, "%s may still be in the trash, because their directories were more private when they were deleted",
+               r->report.uncounted ? "entries that you cannot list" : "SQLite journals that a database needs");
     if (restored && !merges && r->report.uncounted) {
         r->report.files = MAX(r->report.files, r->entry->files);
         r->report.bytes = MAX(r->report.bytes, r->entry->bytes);

@@ -198,6 +198,17 @@ static bool is_outdated(struct fsm *f, struct restore *r, const struct inode *di
            (t->superseded || version_follows_in_tree(f, r->to, r->req->name, r->in, dir, t, &r->extra));
 }
 
+/* If @in is a journal whose database is back in @dir, it has to follow. This closes it to other users instead, and returns true. */
+static bool journal_close(struct fsm *f, const struct inode *dir, const struct fsm_trash *t, const struct inode *in)
+{
+    const struct wire_str database = journal_name_parse(t->name, t->mode).database;
+    const struct setattr_req chmod = {.ctx.session = f->res->session, .ino = in->ino, .mask = SET_MODE, .mode = in->mode & 07700};
+    struct dslot slot;
+
+    return database.n && inode_is(in, STANDING_TRASHED) && dslot_find(f, dir->ino, database, &slot) == 0 && slot.found &&
+           op_setattr(f, &chmod, &(struct stream_op){0}) == 0;
+}
+
 static bool has_taken_private(struct fsm *f, const struct inode *tree)
 {
     return tree->took_private && trash_state_of(f, tree->ino) == TREE_ASSEMBLING;
@@ -276,6 +287,7 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
     back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, old, dir, t) && !is_outdated(f, r, dir, t) &&
            !would_contain_itself(f, in, dir);
     hidden = back && (barrier_hid_entry(f, &r->barriers, dir, t, in, r->req->uid) || has_taken_private(f, in));
+    hidden = hidden && !(r->req->if_private && journal_close(f, dir, t, in));
     held_back = back && ((hidden && r->req->if_private) || follows_private(f, r, old, t));
     back = back && !held_back;
     r->obstacle = back ? obstacle_of(f, in, root) : NULL;

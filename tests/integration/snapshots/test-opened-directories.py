@@ -120,6 +120,10 @@ def in_deleted_trees(s):
     tercet('trash', 'restore', d + '/a', f'--to={d}/a')
     assert sorted(os.listdir(d + '/a')) == ['db', 'db-wal', 'other']
 
+    d = s.run('earlier-log', 'mkdir -m700 a; cd a; echo >db; chmod 600 db; echo >db-wal; rm db-wal db; chmod 755 .; rmdir ../a')
+    tercet('trash', 'restore', d + '/a')
+    assert mode(d + '/a/db') == mode(d + '/a/db-wal') == 0o600
+
     d = s.run('whole', 'mkdir -p a/b; chmod 700 a; echo secret >a/b/f')
     assert s.files.ask('DELETE', '/files/whole/a/b?recursive') == 204
     os.chmod(d + '/a', 0o755)
