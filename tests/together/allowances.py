@@ -59,6 +59,14 @@ SIZE_AFTER_FAILED_FSYNC = Allowance(
     what='A file whose fsync has failed may count against a quota with the size that the failed write would have given it.',
     reason='The write was acknowledged, and any of its blocks may have been stored, so the file may have that size (PROTOCOL 3.6).')
 
+RESERVATION_AFTER_FAILED_FSYNC = Allowance(
+    what='While the disk is full and a server is down, moving a file whose fsync has failed into a quota may fail with EDQUOT.',
+    reason='The file needs space for its reservation, which ends only when its size has been recovered (PROTOCOL 15.2, 3.6).')
+
+UPGRADE_AFTER_FAILED_WRITE = Allowance(
+    what='While the disk is full, the upgrade of a mount may be refused because written data could not be saved.',
+    reason='An upgrade flushes the mount first. If that fails, the command says so, and the running daemon continues unchanged.')
+
 FAILED_WRITE_REPLACES_NOTHING = Allowance(
     what='Renaming a file whose write has failed on a full disk may fail with ENOSPC.',
     reason='It could replace an intact file by one that has lost data (PROTOCOL 5.5).')

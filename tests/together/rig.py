@@ -193,8 +193,9 @@ class Rig(Cluster):
         if self.pending:
             self.pending.join()
         upgrade, self.pending, self.upgrade = self.upgrade, None, None
-        if upgrade:
-            assert upgrade.proc.wait(PATIENCE) == 0, 'tercet mount --upgrade failed; see the log "upgrade"'
+        if upgrade and upgrade.proc.wait(PATIENCE) != 0:
+            unsaved = os.path.exists(self.filler) and 'could not be saved' in read(self.dir + '/log/upgrade').splitlines()[-1]
+            assert allowances.UPGRADE_AFTER_FAILED_WRITE.covers(unsaved), 'tercet mount --upgrade failed; see the log "upgrade"'
 
     def revive(self, kind=''):
         with self.reviving:

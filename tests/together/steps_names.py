@@ -24,6 +24,8 @@ def move_errors(run, source, target):
         perhaps = sum(len(below.unsynced) - len(below.data) for below in node.links() if below.unsynced)
         size = usage_of(node.links()).bytes + (perhaps if allowances.SIZE_AFTER_FAILED_FSYNC.covers(perhaps) else 0)
         errors += run.quota_errors([target], size, len(node.links()))
+        unrecovered = run.disk == 'full' and run.rig.down and any(below.unsynced is not None for below in node.links())
+        errors += [errno.EDQUOT] * allowances.RESERVATION_AFTER_FAILED_FSYNC.covers(unrecovered)
     return errors
 
 
