@@ -11,8 +11,8 @@ together = find_program('together.py')
 cases = []
 foreach name : [
   'classes', 'eviction', 'expired-version', 'full-disk', 'killed-while-reading', 'locked-bucket', 'locked-files',
-  'mapped-store', 'moved-directory', 'moved-journal', 'node-down', 'once-larger', 'past-the-end', 'private-directory',
-  'recursive', 'refused-attributes', 'refused-tree-restore', 'refused-write', 'renamed-over-marker',
+  'mapped-store', 'moved-directory', 'moved-journal', 'node-down', 'once-larger', 'opened-directory', 'past-the-end',
+  'private-directory', 'recursive', 'refused-attributes', 'refused-tree-restore', 'refused-write', 'renamed-over-marker',
   'renamed-over-version', 'replace-after-restart', 'replicas', 'rollback-of-link', 'rollback-reopens', 'stale-size', 'takeover',
   'trash-roundtrip', 'trashed-links', 'unchanged-null', 'versions',
 ]
