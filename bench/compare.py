@@ -2,13 +2,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """Compares the performance of two or more builds, in a way that tolerates other load on the machine.
 
-  compare.py [--data DIR] [--rounds N] [--work seq,append,rread,sqlite,mail,creates,tree] LABEL=BUILD[:MOUNT-OPTIONS]...
+  compare.py [--data DIR] [--keys] [--rounds N] [--work seq,read,append,rread,sqlite,mail,creates,tree] LABEL=BUILD[:MOUNT-OPTIONS]...
 
 Each build gets a cluster of three metadata servers, three storage nodes and a mount, and the builds take turns with the same workload. The
-output has the medians of the rounds: the rate, its ratio to that of the first build, and the CPU time and context switches per operation of
-the mount, the storage nodes ("stores") and the metadata servers ("members").
+output has the medians of the rounds: the rate, the CPU time per operation of all daemons, the mount, the mount's event loop, the storage
+nodes and the metadata servers, and the context switches of all daemons. Ratios are to the first build. The CPU time includes what the last
+replica does after the workload has ended. Give the mounts the option busy_poll=0, or their waiting counts as CPU time.
 """
 import contextlib
+import glob
 import mmap
 import os
 import random
@@ -23,21 +25,57 @@ from harness import cl, cpu_of, keep_data_in, parser, pid_of
 Work = Callable[[str, float], int]
 
 
-def usage(daemons: list[cl.Daemon]) -> tuple[float, int]:
-    """Returns the CPU time of @daemons in microseconds, and the number of their context switches."""
+def switches_of(daemons: list[cl.Daemon]) -> int:
     switches = 0
     for d in daemons:
-        proc = '/proc/%d' % pid_of(d)
-        for task in os.listdir(proc + '/task'):
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError), open('%s/task/%s/status' % (proc, task)) as f:
+        for task in glob.glob('/proc/%d/task/*/status' % pid_of(d)):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError), open(task) as f:
                 switches += sum(int(line.split()[1]) for line in f if 'ctxt_switches' in line)
-    return cpu_of(daemons) * 1e6, switches
+    return switches
+
+
+def usage(c: cl.Cluster) -> list[float]:
+    """Returns the CPU times in microseconds, in the order of the output, and then the context switches."""
+    mount, storage, meta = (cpu_of(part) * 1e6 for part in c.parts)
+    pid = pid_of(c.mounts[0])
+    loop = int(cl.read(f'/proc/{pid}/task/{pid}/schedstat').split()[0]) / 1e3
+    return [mount + storage + meta, mount, loop, storage, meta, sum(map(switches_of, c.parts))]
+
+
+def settle(c: cl.Cluster) -> None:
+    """Waits until the storage nodes are idle. An fsync does not wait for the last replica."""
+    for _ in range(30):
+        before = cpu_of(c.parts[1])
+        time.sleep(0.05)
+        if cpu_of(c.parts[1]) - before < 0.002:
+            return
+
+
+def make_cold(c: cl.Cluster, name: str) -> None:
+    """Writes a file of 256 MiB if it does not exist, and drops it from the page caches of the client and the storage nodes."""
+    path = os.path.join(c.mounts[0].path, name)
+    if not os.path.exists(path):
+        write_file(path, 256)
+        time.sleep(2.5)  # The write lease is returned, and the nodes update their indexes.
+    chunks = [os.path.join(d, f) for node in c.parts[1] for d, _, files in os.walk(c.data(node.name) + '/data') for f in files]
+    for file in [path, *chunks]:
+        with contextlib.suppress(FileNotFoundError), open(file, 'rb') as f:
+            os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def seq(path: str, seconds: float) -> int:
-    """Writes 256 MiB sequentially and syncs them. Each MiB counts as an operation."""
-    write_file(path + '/seq', 256)
+    """Writes a new file of 256 MiB sequentially and syncs it. Each MiB counts as an operation."""
+    write_file(tempfile.mkdtemp(dir=path) + '/seq', 256)
     return 256
+
+
+def read(path: str, seconds: float) -> int:
+    """Reads a file of 256 MiB that is in no page cache. Each MiB counts as an operation."""
+    piece, n = bytearray(MIB), 0
+    with open(path + '/read', 'rb', buffering=0) as f:
+        while f.readinto(piece):
+            n += 1
+    return n
 
 
 def append(path: str, seconds: float) -> int:
@@ -49,10 +87,7 @@ def append(path: str, seconds: float) -> int:
 
 def rread(path: str, seconds: float) -> int:
     """Reads random 4 KiB blocks of a 256 MiB file with O_DIRECT, one at a time."""
-    if not os.path.exists(path + '/rread'):
-        write_file(path + '/rread', 256)
-        return rread(path, seconds) and 0
-    fd, buf = os.open(path + '/rread', os.O_RDONLY | os.O_DIRECT), mmap.mmap(-1, 4096)
+    fd, buf = os.open(path + '/read', os.O_RDONLY | os.O_DIRECT), mmap.mmap(-1, 4096)
     n = repeat(seconds, lambda _: os.preadv(fd, [buf], random.randrange(256 * MIB // 4096) * 4096))
     os.close(fd)
     return n
@@ -83,19 +118,19 @@ def tree(path: str, seconds: float) -> int:
 
 
 def measure(c: cl.Cluster, work: Work, seconds: float) -> list[float]:
-    groups = c.parts
-    before, begun = [usage(g) for g in groups], time.perf_counter()
+    if work in (read, rread):
+        make_cold(c, 'read')
+    before, begun = usage(c), time.perf_counter()
     n = work(c.mounts[0].path, seconds)
-    took, after = time.perf_counter() - begun, [usage(g) for g in groups]
-    if not n:
-        return []
-    return [n / took] + [(a[k] - b[k]) / n for k in (0, 1) for a, b in zip(after, before)]
+    took = time.perf_counter() - begun
+    settle(c)
+    return [n / took] + [(a - b) / n for a, b in zip(usage(c), before)]
 
 
-def start(stack: contextlib.ExitStack, what: str) -> cl.Cluster:
+def start(stack: contextlib.ExitStack, what: str, keys: bool) -> cl.Cluster:
     build, _, options = what.partition(':')
     cl.BUILD = os.path.abspath(build)
-    c = stack.enter_context(cl.Cluster(3, 3, keys=False))  # the other filesystems do not encrypt either
+    c = stack.enter_context(cl.Cluster(3, 3, keys=keys))
     c.start()
     c.parts = ([c.mount(options=options)], [d for n, d in c.daemons.items() if n.startswith('storage')],
                [d for n, d in c.daemons.items() if n.startswith('meta')])
@@ -114,21 +149,22 @@ def compare(clusters: dict[str, cl.Cluster], name: str, rounds: int, seconds: fl
     first = next(iter(results.values()))
     for label, rows in results.items():
         m = [statistics.median(column) for column in zip(*rows)]
-        ratio = statistics.median(r[0] / f[0] for r, f in zip(rows, first))
-        print('%-7s %-8s %8.1f/s  x%.2f  us: mount %6.0f stores %6.0f members %6.0f  switches: mount %5.1f stores %5.1f members %5.1f' %
-              (name, label, m[0], ratio, *m[1:]), flush=True)
+        rate, cpu, _, loop = (statistics.median(r[k] / f[k] for r, f in zip(rows, first)) for k in range(4))
+        print(f'{name:7} {label:8} {m[0]:8.1f}/s x{rate:.2f}  us: all {m[1]:6.0f} x{cpu:.2f}  mount {m[2]:6.0f}  '
+              f'loop {m[3]:6.0f} x{loop:.2f}  storage {m[4]:6.0f}  metadata {m[5]:6.0f}  switches {m[6]:5.1f}', flush=True)
 
 
 def main() -> None:
     p = parser(__doc__)
+    p.add_argument('--keys', action='store_true', help='encrypt all connections, as a cluster from tercet init does')
     p.add_argument('--rounds', type=int, default=7)
     p.add_argument('--seconds', type=float, default=2)
-    p.add_argument('--work', default='seq,append,rread,sqlite,mail,creates,tree')
+    p.add_argument('--work', default='seq,read,append,rread,sqlite,mail,creates,tree')
     p.add_argument('builds', nargs='+', metavar='LABEL=BUILD')
     a = p.parse_args()
     keep_data_in(a.data)
     with contextlib.ExitStack() as stack:
-        clusters = {label: start(stack, what) for label, what in (b.split('=', 1) for b in a.builds)}
+        clusters = {label: start(stack, what, a.keys) for label, what in (b.split('=', 1) for b in a.builds)}
         for name in a.work.split(','):
             compare(clusters, name, a.rounds, a.seconds)
 
