@@ -48,6 +48,7 @@ common_sources = files(
   'env/mountinfo.c',
   'env/resolver.c',
   'env/os_env.c',
+  'env/os_flow.c',
   'env/os_keys.c',
   'env/os_listener.c',
   'env/os_tls_link.c',

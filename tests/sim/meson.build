@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # The simulated world. tests_inc is the include root of "sim/...".
 tests_inc = include_directories('..')
-sim_lib = static_library('tc_sim', files('sim_disk.c', 'sim_env.c', 'sim_net.c'),
+sim_lib = static_library('tc_sim', files('sim_disk.c', 'sim_env.c', 'sim_link.c', 'sim_net.c'),
   include_directories: tests_inc, dependencies: [common_dep])
 sim_dep = declare_dependency(link_with: sim_lib, include_directories: tests_inc, dependencies: [common_dep])
 
@@ -37,7 +37,8 @@ scene_lib = static_library('scene', 'scene.c', 'everyday.c', 'stripes.c', 'strip
 
 # Scripted cases, by theme.
 foreach cases : ['test-cases-classes',
-  'test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay', 'test-cases-replicas',
+  'test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay',
+  'test-cases-replicas',
   'test-cases-narrow', 'test-cases-lock-turns', 'test-cases-lease-turns', 'test-cases-events', 'test-cases-missing-disks',
   'test-cases-gaps', 'test-cases-stripes', 'test-cases-jobs', 'test-cases-encoder', 'test-cases-stub-reads',
   'test-cases-seal',

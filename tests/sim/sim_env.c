@@ -83,6 +83,18 @@ struct sim_event *sim_schedule(struct sim *s, enum sim_kind kind, struct sim_env
     return ev;
 }
 
+void sim_event_suspend(struct sim *s, struct sim_event *ev)
+{
+    heap_remove(s, ev);
+}
+
+void sim_event_resume(struct sim *s, struct sim_event *ev, uint64_t at)
+{
+    ev->at = at;
+    ev->seq = s->seq++;
+    heap_add(s, ev);
+}
+
 void sim_net_hasten(struct sim *s, uint64_t from, uint64_t until)
 {
     for (size_t i = 0; i < s->n_heap; i++) {
@@ -327,6 +339,7 @@ static const struct env_ops sim_env_ops = {
     .keys_only = sim_keys_only,
     .is_local = sim_is_local,
     .doubt = sim_doubt,
+    .flow = sim_flow,
 };
 
 /* ---- running -------------------------------------------------------------------------------------- */

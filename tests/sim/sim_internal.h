@@ -42,6 +42,14 @@ struct sim_event {
     struct sim_event *next; /* held while the node is paused */
 };
 
+/* One direction of a limited link (sim_link.c). */
+struct sim_link {
+    struct sim_node *node;
+    bool busy;
+    struct sim_port *port; /* whose burst it is carrying, or NULL */
+    uint64_t burst, bytes;
+};
+
 struct sim_node {
     struct sim *sim;
     uint32_t index;
@@ -64,6 +72,8 @@ struct sim_node {
     int64_t drift_ppm, wall_offset;
     struct env_clock kernel; /* what env_clock() says */
     struct env_sender key;   /* what it shows to whom it connects; GONE: nothing, it speaks plainly */
+    uint64_t link_ns_per_byte;
+    struct sim_link link[2]; /* sending and receiving */
     bool keys_only;          /* env_keys_only() was called, in any life */
 };
 
@@ -87,6 +97,8 @@ struct sim_port {
     uint64_t conn; /* of a connected port: id, or 0 */
     bool stale;    /* Its encrypted connection has ended, and it has not noticed yet. */
     struct env_timer reset;
+    struct sim_transfer *transfers[2]; /* sim_link.c: sent and received */
+    uint64_t moved[2];
     struct sim_port *next, *next_listener;
 };
 
@@ -124,6 +136,12 @@ struct sim {
 
 struct sim_event *sim_schedule(struct sim *s, enum sim_kind kind, struct sim_env *env, uint64_t at);
 void sim_event_free(struct sim_event *ev);
+void sim_event_suspend(struct sim *s, struct sim_event *ev);
+void sim_event_resume(struct sim *s, struct sim_event *ev, uint64_t at);
+/* If the node of the connected port @p has a limited link, this delays the scheduled @message until it has crossed. */
+void sim_link_carry(struct sim_port *p, bool received, struct sim_node *to, struct sim_event *message);
+void sim_link_free(struct sim_port *p);
+bool sim_flow(struct net_port *base, struct env_flow *ret);
 void sim_net_deliver(struct sim *s, struct sim_event *ev);
 void sim_net_env_died(struct sim_env *e);
 void sim_net_free(struct sim *s);

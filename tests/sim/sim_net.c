@@ -244,6 +244,7 @@ static void msg_schedule(struct sim *s, struct sim_port *from, struct sim_node *
     ev->u.msg.head = buf_ref(head);
     ev->u.msg.payload = payload ? buf_ref(payload) : NULL;
     ev->u.msg.endpoint = endpoint ? tc_strdup(endpoint) : NULL;
+    sim_link_carry(to_port ? s->ports[to_port - 1] : from, to_port != 0, to, ev);
 }
 
 static int msg_send(struct sim *s, struct sim_port *p, uint64_t peer, struct buf *head, struct buf *payload)
@@ -420,6 +421,7 @@ struct sim_net_stats sim_net_stats(const struct sim *s)
 void sim_net_free(struct sim *s)
 {
     for (uint64_t i = 0; i < s->next_port; i++) {
+        sim_link_free(s->ports[i]);
         free(s->ports[i]->endpoint);
         free(s->ports[i]->astray);
         free(s->ports[i]);

@@ -95,6 +95,13 @@ struct env_secrets {
     const char *unusable; /* why the daemon could not restart with that file as it is now, or NULL; valid until the step ends */
 };
 
+/* What the transport of a connected port has moved, including parts of messages. A new connection counts from zero. */
+struct env_flow {
+    uint64_t delivered; /* bytes that have reached the peer's machine */
+    uint64_t received;  /* bytes that have reached this machine */
+    bool backlogged;    /* More than a few packets are still to be delivered. */
+};
+
 struct env_ops {
     uint64_t (*now)(struct env *e);
     uint64_t (*realtime)(struct env *e);
@@ -117,6 +124,7 @@ struct env_ops {
     void (*keys_only)(struct env *e);
     bool (*backlogged)(struct net_port *p, uint64_t peer, uint64_t bytes); /* NULL: never */
     bool (*has_room)(struct net_port *p); /* may be NULL: always */
+    bool (*flow)(struct net_port *p, struct env_flow *ret); /* may be NULL: it is never known */
     bool (*is_local)(struct env *e, const char *endpoint); /* may be NULL: never */
     void (*doubt)(struct net_port *p);                     /* may be NULL: there are no host names */
     void (*secrets)(struct env *e, bool reload, struct env_secrets *ret); /* These two may be NULL: there is no key file. */
@@ -251,6 +259,12 @@ static inline bool env_backlogged(struct net_port *p, uint64_t peer, uint64_t by
 static inline bool env_has_room(struct net_port *p)
 {
     return !p->env->ops->has_room || p->env->ops->has_room(p);
+}
+
+/* Tells a slow link from a silent peer. It returns false until the peer has sent something on the present connection. */
+static inline bool env_flow(struct net_port *p, struct env_flow *ret)
+{
+    return p->env->ops->flow && p->env->ops->flow(p, ret);
 }
 
 /*

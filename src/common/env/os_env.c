@@ -569,6 +569,7 @@ static const struct env_ops os_ops = {
     .connect = os_secure_connect,
     .send = os_secure_send,
     .has_room = os_secure_has_room,
+    .flow = os_secure_flow,
     .is_local = os_host_is_local,
     .doubt = os_secure_doubt,
     .port_close = os_secure_close,

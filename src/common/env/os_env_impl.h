@@ -190,6 +190,7 @@ void os_net_close(struct net_port *p);
 /* Less than the window waits for this peer. */
 bool os_net_has_room(struct net_port *p, uint64_t peer);
 bool os_net_backlogged(struct net_port *p, uint64_t peer, uint64_t bytes);
+bool os_net_flow(struct net_port *p, struct env_flow *ret);
 /* A connected port has its connection. */
 bool os_net_stands(struct net_port *p);
 bool os_net_is_loopback(struct net_port *p); /* connected: to an address of this machine alone */
@@ -202,6 +203,11 @@ void os_net_doubt(struct net_port *p);
 int os_socket_error(void); /* of the last ZeroMQ call */
 /* Formats an address for ZeroMQ, and selects its family for the next bind or connect of @socket. "*" includes IPv4. */
 void os_socket_address(void *socket, const char *host, const char *port, char out[OS_ADDRESS_SIZE]);
+
+/* ---- os_flow.c ---- */
+
+/* Implements env_flow() for the socket @fd, if that is connected to @address ("tcp://HOST:PORT"). */
+bool os_socket_flow(int fd, const char *address, struct env_flow *ret);
 
 /* ---- os_listener.c ---- */
 
@@ -218,6 +224,7 @@ int os_secure_connect(struct env *env, const char *endpoint, net_on_msg_fn *fn, 
 bool os_secure_has_room(struct net_port *p);
 int os_secure_send(struct net_port *p, uint64_t peer, struct buf *head, struct buf *payload);
 bool os_secure_backlogged(struct net_port *p, uint64_t peer, uint64_t bytes);
+bool os_secure_flow(struct net_port *p, struct env_flow *ret);
 void os_secure_doubt(struct net_port *p);
 void os_secure_close(struct net_port *p);
 struct net_port *os_secure_raw(struct net_port *p); /* os_net.c's own */

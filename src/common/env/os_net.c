@@ -86,6 +86,7 @@ struct os_port {
     bool holds_nothing;
     struct os_host *name;  /* DEALER: whom it connects to; NULL: the endpoint is an address */
     char address[OS_ADDRESS_SIZE]; /* where it does so now; "": nowhere yet */
+    int tcp_fd;            /* DEALER: ZeroMQ's socket, as of the last message that came; -1: none has */
     uint64_t down_since;   /* messages are sent in vain; 0: not so */
     uint64_t doubted_since, doubted_until;
     struct os_listener *listener; /* ROUTER */
@@ -367,6 +368,13 @@ bool os_net_backlogged(struct net_port *np, uint64_t peer, uint64_t bytes)
     return total > bytes;
 }
 
+bool os_net_flow(struct net_port *np, struct env_flow *ret)
+{
+    const struct os_port *p = port_of(np);
+
+    return !p->closed && os_socket_flow(p->tcp_fd, p->address, ret);
+}
+
 bool os_net_stands(struct net_port *np)
 {
     struct os_port *p = port_of(np);
@@ -487,6 +495,8 @@ static bool read_one(struct os_port *p)
     head = more ? frame_recv(p, &more) : NULL;
     if (!head)
         return p->router; /* a lone routing id: skip it */
+    if (!p->router)
+        p->tcp_fd = os_msg_fd(head);
     if (more)
         payload = frame_recv(p, &more);
     extra = more;
@@ -614,6 +624,7 @@ static int port_new(struct os_env *e, bool router, const char *endpoint, net_on_
     p = tc_calloc(1, sizeof *p);
     p->base.env = &e->base;
     p->router = router;
+    p->tcp_fd = -1;
     p->fn = fn;
     p->arg = arg;
     strcpy(p->endpoint, endpoint);

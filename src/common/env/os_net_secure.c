@@ -664,6 +664,11 @@ bool os_secure_has_room(struct net_port *np)
     return os_net_has_room(port_of(np)->raw, 0);
 }
 
+bool os_secure_flow(struct net_port *np, struct env_flow *ret)
+{
+    return os_net_flow(port_of(np)->raw, ret);
+}
+
 void os_secure_doubt(struct net_port *np)
 {
     os_net_doubt(port_of(np)->raw);
