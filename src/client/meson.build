@@ -69,6 +69,7 @@ client_sources = files(
   'prefetch/prefetch.c',
   'prefetch/prefetch_pool.c',
   'prefetch/visit_order.c',
+  'quorum/link_speed.c',
   'quorum/quorum.c',
   'quorum/quorum_direct.c',
   'quorum/quorum_near.c',

@@ -294,11 +294,12 @@ START_TEST(nodes_cut_off_from_each_other)
 }
 END_TEST
 
-/* At 50 Mbit/s every receipt seems overdue at first. */
+/* This link hides its queue from env_flow(), as a tunnel with large buffers does. So at 50 Mbit/s every receipt seems overdue at first. */
 START_TEST(slow_link)
 {
     begin(20 * GIGABIT);
     (void)write_file(8, 0);
+    scene_run(&t.s, 1000);
     ck_assert_uint_eq(write_file(12, 0), 100);
     read_back();
 }

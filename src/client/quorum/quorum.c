@@ -94,6 +94,7 @@ void quorum_close(struct quorum *q)
     free(q->near.nodes);
     env_defer_cancel(q->env, &q->send_task);
     env_timer_cancel(q->env, &q->sweep_timer);
+    env_timer_cancel(q->env, &q->link.timer);
     free(q);
 }
 
@@ -363,6 +364,26 @@ static void decode_reply(struct quorum *q, struct qrequest *req, const struct wi
     fail_request(req, -TC_E_BAD_MESSAGE);
 }
 
+void qstore_on_moved(struct qstore *s)
+{
+    if (s->other)
+        return;
+    s->progress_at = s->moved_at = env_now(s->q->env);
+    s->silent_since = s->silent_since ? s->moved_at : 0;
+    s->overdue_at = 0;
+}
+
+/* A connection keeps its order, so the requests up to @last are no longer queued, and their timeouts run. */
+static void store_reached(struct qstore *s, const struct qrequest *last)
+{
+    s->progress_at = env_now(s->q->env);
+    for (struct qrequest *req = s->requests; req && req->id <= last->id; req = req->next) {
+        if (req->id > s->reached_id || req == last)
+            req->reached_at = s->progress_at;
+    }
+    s->reached_id = MAX(s->reached_id, last->id);
+}
+
 static void on_message(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct buf *payload)
 {
     struct qstore *s = arg;
@@ -391,13 +412,12 @@ static void on_message(void *arg, uint64_t peer TC_UNUSED, struct buf *head, str
     relay_on_heard(s, req);
     if (!req)
         return; /* answered before, or given up */
+    store_reached(s, req);
     if (h.type == MSG_RECEIPT) {
         relay_on_receipt(req, body);
         return;
     }
     s->other = misdirected;
-    s->answered_id = MAX(s->answered_id, req->id);
-    s->answered_at = env_now(q->env);
     if (!s->other && req->kind != QOP_DIRECT)
         learn_latency(s, env_now(q->env) - req->sent_at);
     s->silent_since = s->n_requests > 1 ? env_now(q->env) : 0;
@@ -631,6 +651,7 @@ void qrequest_send(struct qrequest *req, uint16_t type, const struct wire_schema
     head = wire_encode_frame(&h, schema, body);
     req->bytes += head->len + h.payload_len;
     req->store->bytes_in_flight += req->bytes;
+    link_speed_watch(req->store);
     r = env_send(req->store->port, 0, head, payload);
     if (r < 0) {
         fail_request(req, r);
@@ -649,6 +670,8 @@ static void send_writes(struct qstore *s, struct write_req *msg, struct shared_p
     uint64_t recipients[QUORUM_ITEMS_MAX];
     enum qitem_role role = s->write_queue->role;
 
+    if (role == QROLE_RELAY && !s->heard_at && !s->pinged) /* env_flow() needs a message from the node, and none could pass this one. */
+        qstore_ping(s, env_now(s->q->env));
     msg->barrier = 0;
     while (s->write_queue && n < (role == QROLE_DIRECT ? QUORUM_MSG_ITEMS_MAX : 1)) {
         struct qitem *it = s->write_queue;

@@ -61,7 +61,8 @@ struct qwrite {
     uint64_t size, mtime;
     bool zero; /* zero mark: no data */
     bool settles; /* a read waits for it, so it may use reserved space (WRITE_SETTLE) */
-    bool synchronous; /* the application waits for every write, so it is not relayed */
+    bool synchronous; /* the application waits for every write, so it is relayed only on a slow link */
+    bool background;  /* nobody waits for it yet */
     uint64_t barrier;
     struct buf *data;   /* count x 4 KiB from data_off; NULL with zero */
     uint32_t data_off;

@@ -18,6 +18,7 @@
 #include <uthash.h>
 #include <utlist.h>
 
+#include "client/quorum/link_speed.h"
 #include "client/quorum/quorum.h"
 #include "client/quorum/round_trip.h"
 #include "common/base/test_rules.h"
@@ -111,6 +112,7 @@ struct qwrite_op {
     struct {
         enum relay_stage stage;
         struct qstore *via;     /* the relay that was chosen last */
+        uint64_t receipt_at;    /* of that relay */
         uint64_t counted_bytes; /* in qrelay.unfinished_bytes */
         struct qwrite_op *prev, *next;
     } relay;
@@ -168,7 +170,10 @@ struct qstore {
     uint64_t bytes_in_flight;
     uint64_t hedge_estimate; /* running p95 of answers, less the round trip, ns */
     struct node_trip trip;
-    uint64_t answered_id, answered_at; /* of the newest request that it has answered */
+    struct link_use link;
+    uint64_t reached_id;  /* the newest request that is known to have reached it */
+    uint64_t progress_at; /* when it last answered, or its connection moved data */
+    uint64_t moved_at;    /* only the latter */
     uint64_t last_sent;
     uint64_t silent_since; /* something is unanswered since then; 0: nothing is */
     uint64_t mute_since;   /* nothing came from it since then, though it was asked; 0: it answers */
@@ -191,6 +196,7 @@ struct qrequest {
     struct qstore *store;
     enum qop_kind kind;
     uint64_t sent_at;
+    uint64_t reached_at; /* the last progress before it was known to have reached its node */
     uint64_t bytes;
     bool to_relay;         /* it names recipients, and no receipt has come */
     struct qseek_op *seek; /* QOP_SEEK; NULL: it no longer cares */
@@ -252,6 +258,7 @@ struct quorum {
     unsigned n_repairs;
     bool reads_only, no_direct_reads;
     struct nearness near;
+    struct link_speed link;
     struct { /* round_trip.c */
         uint32_t ms, metadata_ms;
         bool metadata_measured;
@@ -272,6 +279,7 @@ struct qstore *quorum_connect(struct quorum *q, uint64_t id); /* NULL: it has no
 bool qstore_silent(const struct qstore *s);                   /* for so long that it only gets probes */
 bool qstore_window_open(const struct qstore *s);
 bool qstore_suspect(const struct qstore *s, uint64_t now);
+void qstore_on_moved(struct qstore *s); /* Its connection has moved part of a large message. */
 void quorum_stale_map(struct quorum *q);
 void qstore_ping(struct qstore *s, uint64_t now);
 /* If the request cannot be sent, its items fail and it is freed. */
@@ -300,7 +308,7 @@ void qstore_time_round_trip(struct qstore *s, uint64_t sent_at, uint64_t bytes);
 void quorum_time_transit(struct quorum *q, uint64_t sent_at, uint64_t bytes);
 /* How long a large write usually takes to reach a node. A distant link counts as slow until that has been measured. */
 uint64_t quorum_write_transit(const struct quorum *q);
-/* When the timeout of @req began. On a distant link, it does not run while the node is still answering earlier requests. */
+/* When the timeout of @req began. It does not run while the request may be queued behind others that make progress. */
 uint64_t qrequest_waits_since(const struct qrequest *req);
 
 /* seeks (quorum_seek.c) */

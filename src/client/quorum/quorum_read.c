@@ -790,7 +790,8 @@ static bool give_up_requests(struct qread_op *o, uint64_t now)
 
     for (unsigned i = 0; i < o->op.n_items; i++) {
         struct qitem *it = &o->op.items[i];
-        const bool overdue = it->state == QITEM_SENT && now >= it->sent_at + QUORUM_RESEND_MIN + quorum_allowance(o->op.q);
+        const uint64_t since = it->state == QITEM_SENT && it->req ? qrequest_waits_since(it->req) : it->sent_at;
+        const bool overdue = it->state == QITEM_SENT && now >= since + QUORUM_RESEND_MIN + quorum_allowance(o->op.q);
 
         if ((overdue || it->state == QITEM_FAILED) && forget_unbacked_vote(o, i))
             changed = true;

@@ -22,10 +22,15 @@
 #define RELAY_BYTES_MIN (128u << 10)
 /* On the way to relays at a time, unless the pace is higher: 54 ms at 1 Gbit/s. With less, the link idles until receipts arrive. */
 #define RELAY_WINDOW_BYTES (6u << 20)
+/* On a slower link, the window is what it carries in this time. Two chunks keep it busy, and more would only delay other requests. */
+#define RELAY_WINDOW_NS (100 * NS_PER_MS)
+#define RELAY_WINDOW_MIN (2u << 20)
+#define RELAY_HOP_NS (10 * NS_PER_MS) /* A write that somebody waits for is relayed only if that saves more than this. */
 #define RELAY_TICK (10 * NS_PER_MS)
 /* A receipt is overdue after this time without progress, or later on a slow network. */
 #define RELAY_PATIENCE_MIN (80 * NS_PER_MS)
 #define RELAY_PATIENCE_ROUNDS 16 /* for the handshakes of a new connection, and its slow start */
+#define RELAY_MOVING_TIMES 4     /* A connection that still moves data gets this multiple, after which the node itself counts as slow. */
 /* A path that has failed is avoided briefly, as a busy node is the usual cause, and four times as long after each further failure. */
 #define RELAY_AVOID_MIN (250 * NS_PER_MS)
 #define RELAY_AVOID_MAX (64 * NS_PER_S)
@@ -157,6 +162,7 @@ static void send_directly(struct qwrite_op *o, struct qitem *recipient)
 static void relay_has_data(struct qwrite_op *o, struct qitem *relay, const struct wire_u64s *skipped)
 {
     relay->role = QROLE_DIRECT;
+    o->relay.receipt_at = env_now(o->op.q->env);
     path_worked(o->op.q, FROM_CLIENT, relay->store);
     pace_add(&o->op.q->relay.pace, o->op.q, bytes_of(o));
     set_stage(o, RELAY_TO_RECIPIENTS);
@@ -271,7 +277,7 @@ static void route(struct qwrite_op *o)
     }
 }
 
-/* A whole chunk is part of a large file. Less is relayed only behind other data, because otherwise an fsync is probably waiting for it. */
+/* A whole chunk is part of a large file. Less is relayed only if an fsync is unlikely to wait for it, or if three copies would be slower. */
 static bool is_bulk(const struct qwrite_op *o)
 {
     const struct qrelay *r = &o->op.q->relay;
@@ -279,7 +285,11 @@ static bool is_bulk(const struct qwrite_op *o)
 
     if (r->everything)
         return bytes > 0;
-    return !o->w->synchronous && (bytes == CHUNK_SIZE || (bytes >= RELAY_BYTES_MIN && r->unfinished_bytes >= CHUNK_SIZE));
+    if (bytes < RELAY_BYTES_MIN)
+        return false;
+    if (2 * link_chunk_time(o->op.q, LINK_OUT) * bytes / CHUNK_SIZE > RELAY_HOP_NS + quorum_round_trip(o->op.q))
+        return true;
+    return !o->w->synchronous && (bytes == CHUNK_SIZE || o->w->background || r->unfinished_bytes >= CHUNK_SIZE);
 }
 
 void relay_begin(struct qwrite_op *o)
@@ -329,13 +339,15 @@ uint32_t relay_recipients(struct qwrite_op *o, uint64_t ret[QUORUM_ITEMS_MAX])
 static bool overdue(struct quorum *q, const struct qitem *it)
 {
     struct qstore *s = quorum_store(q, it->store);
-    uint64_t now = env_now(q->env);
+    const uint64_t now = env_now(q->env), wait = patience(q);
+    const bool moving = now <= s->moved_at + wait;
+    const uint64_t limit = moving ? RELAY_MOVING_TIMES * wait : wait;
 
     if (it->state == QITEM_QUEUED)
-        return it->role == QROLE_RELAY && now > MAX(it->progress_at, s->heard_at) + patience(q);
-    if (now <= MAX(it->progress_at, it->sent_at) + patience(q))
+        return it->role == QROLE_RELAY && now > MAX(it->progress_at, s->heard_at) + limit;
+    if (now <= MAX(it->progress_at, it->sent_at) + limit)
         return false;
-    if (!s->overdue_at && now > s->heard_at + patience(q))
+    if (!s->overdue_at && !moving && now > s->heard_at + wait)
         s->overdue_at = now;
     return true;
 }
@@ -378,13 +390,21 @@ static void tick(struct env_timer *t)
     }
 }
 
+static uint64_t window_size(const struct quorum *q)
+{
+    const uint64_t chunk_ns = link_chunk_time(q, LINK_OUT);
+    const uint64_t carried = chunk_ns ? RELAY_WINDOW_NS * CHUNK_SIZE / chunk_ns : RELAY_WINDOW_BYTES;
+
+    return MAX(MAX(MIN(carried, (uint64_t)RELAY_WINDOW_BYTES), (uint64_t)RELAY_WINDOW_MIN), q->relay.pace.bytes);
+}
+
 void relay_route(struct quorum *q)
 {
     struct qwrite_op *o, *tmp;
 
     DL_FOREACH_SAFE2(q->relay.waiting, o, tmp, relay.next)
     {
-        if (q->relay.window_bytes >= MAX((uint64_t)RELAY_WINDOW_BYTES, q->relay.pace.bytes))
+        if (q->relay.window_bytes >= window_size(q))
             break;
         route(o);
     }
@@ -425,11 +445,19 @@ void relay_on_receipt(struct qrequest *req, struct slice body)
     o = container_of(it->op, struct qwrite_op, op);
     if (it->role == QROLE_RELAY) {
         transits_add(&q->relay.transits, env_now(q->env) - req->sent_at);
+        link_speed_note(req->store, LINK_OUT, req->sent_at, bytes_of(o));
         relay_has_data(o, it, &receipt.skipped);
     } else {
         it->role = QROLE_DIRECT;
         path_worked(q, o->relay.via->id, it->store);
     }
+}
+
+/* Whether the recipient has given up waiting for data that had not even reached the relay, as happens on a slow link. */
+static bool expired_too_early(const struct qwrite_op *o, const struct qitem *it)
+{
+    return env_now(o->op.q->env) > it->sent_at + QUORUM_RESEND_MIN &&
+           (o->relay.stage == RELAY_TO_RELAY || o->relay.receipt_at > it->sent_at);
 }
 
 void relay_on_answer(struct qwrite_op *o, struct qitem *it, int status)
@@ -441,6 +469,10 @@ void relay_on_answer(struct qwrite_op *o, struct qitem *it, int status)
     } else if (it->role == QROLE_RELAY) {
         path_failed(q, FROM_CLIENT, it->store);
         change_relay(o);
+    } else if (it->role == QROLE_RECIPIENT && status == -TC_E_AGAIN && expired_too_early(o, it)) {
+        qitem_queue(it);
+        if (it->state == QITEM_QUEUED)
+            return;
     } else if (it->role == QROLE_RECIPIENT && status == -TC_E_AGAIN) {
         send_directly(o, it);
     } else if (it->role == QROLE_RECIPIENT && status == -TC_E_BAD_MESSAGE) { /* an older node misses the payload */

@@ -362,6 +362,10 @@ static void write_tick(struct env_timer *t)
         struct qitem *it = &o->op.items[i];
         uint64_t since = it->state == QITEM_SENT && it->req ? qrequest_waits_since(it->req) : it->sent_at;
 
+        if (it->role != QROLE_DIRECT) { /* quorum_relay.c awaits its receipt. */
+            waiting = true;
+            continue;
+        }
         if (it->state == QITEM_SENT && now >= since + timeout) {
             qitem_leave(it);
             timed_out = true;

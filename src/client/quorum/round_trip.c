@@ -15,6 +15,7 @@
 #define IDLE_NS (10 * NS_PER_S) /* After such a pause the queues are empty and the route may have changed, so a node is measured again. */
 #define SLOW_START_ROUNDS 8u    /* TCP needs up to this many round trips for a chunk on a new or idle connection. */
 #define ALLOWANCE_ROUNDS_MAX 64u
+#define ALLOWANCE_CHUNKS_MAX 32u /* on a congested link */
 #define PACE_ROUNDS 4u
 
 /* From this distance, the link may be as slow as 10 Mbit/s. */
@@ -60,6 +61,7 @@ void qstore_time_round_trip(struct qstore *s, uint64_t sent_at, uint64_t bytes)
     uint32_t ms = whole_ms(now - sent_at);
 
     quorum_time_transit(s->q, sent_at, bytes);
+    link_speed_note(s, LINK_IN, sent_at, bytes);
     if (t->samples == SAMPLES_MIN && now > t->sampled_at + IDLE_NS)
         t->samples = 0;
     t->sampled_at = now;
@@ -80,16 +82,22 @@ uint64_t quorum_round_trip(const struct quorum *q)
 /* The connections to three replicas share the link, and each must deliver a whole message before there is any reply. */
 uint64_t quorum_write_transit(const struct quorum *q)
 {
+    const uint64_t shared = 2 * link_chunk_time(q, LINK_OUT);
+
     if (q->relay.transits.n > 0 || q->trip.ms < WIDE_AREA_MS)
-        return q->relay.transits.median;
+        return MAX(q->relay.transits.median, shared);
     return 3 * MIN(q->relay.unfinished_bytes, (uint64_t)CHUNK_SIZE) * SLOW_NS_PER_BYTE;
 }
 
 uint64_t quorum_allowance(const struct quorum *q)
 {
-    uint64_t trip = quorum_round_trip(q), usual = MAX(q->trip.reads.median, quorum_write_transit(q));
-    uint64_t limit = q->trip.ms < WIDE_AREA_MS ? ALLOWANCE_ROUNDS_MAX * trip : WIDE_AREA_ALLOWANCE_MAX;
+    const uint64_t trip = quorum_round_trip(q), in = link_chunk_time(q, LINK_IN), chunk = MAX(in, link_chunk_time(q, LINK_OUT));
+    const uint64_t usual = MAX(MAX(q->trip.reads.median, 3 * in), quorum_write_transit(q));
+    uint64_t limit = WIDE_AREA_ALLOWANCE_MAX;
 
+    /* The medians include the time of the disks, so nearby they count only as far as the network explains them. */
+    if (q->trip.ms < WIDE_AREA_MS)
+        limit = MIN(MAX(ALLOWANCE_ROUNDS_MAX * trip, ALLOWANCE_CHUNKS_MAX * chunk), limit);
     return MIN(SLOW_START_ROUNDS * trip + 2 * usual, limit);
 }
 
@@ -97,7 +105,7 @@ uint64_t qrequest_waits_since(const struct qrequest *req)
 {
     const struct qstore *s = req->store;
 
-    return s->q->trip.ms >= WIDE_AREA_MS && req->id > s->answered_id ? MAX(req->sent_at, s->answered_at) : req->sent_at;
+    return MAX(req->sent_at, req->id > s->reached_id ? s->progress_at : req->reached_at);
 }
 
 void transits_add(struct transits *t, uint64_t ns)

@@ -21,7 +21,7 @@ struct pace {
 
 /* In ns, but rounded down to whole milliseconds, so it is 0 on a local network. Accepts NULL. */
 uint64_t quorum_round_trip(const struct quorum *q);
-/* What the network may add to the time for a large message. It is 0 on a local network. */
+/* What the network may add to the time for a large message. It is 0 on a local network that is not congested. */
 uint64_t quorum_allowance(const struct quorum *q);
 /* A metadata server has answered a request that was sent once, @ns ago. Accepts NULL. */
 void quorum_time_metadata(struct quorum *q, uint64_t ns);

@@ -12,12 +12,13 @@
  * In either role, the node sends the client a receipt as soon as it has the data in memory. The relay's receipt lists the recipients that
  * it skipped because they are backlogged or unreachable, or are not replicas according to its map.
  *
- * Nothing here is durable or promised. Parked payloads and waiting claims are limited and expire after 2 s, and the client then sends the
- * data itself.
+ * Nothing here is durable or promised. Parked payloads and waiting claims are limited and expire, and the client then sends the data
+ * itself.
  */
 #include "storage/server/server_int.h"
 
-#define RELAY_WAIT_NS (2 * NS_PER_S) /* for the other half; a client stops waiting for its receipt sooner */
+#define CLAIM_WAIT_NS (2 * NS_PER_S)    /* A client whose link is slower than that claims again. */
+#define PAYLOAD_WAIT_NS (16 * NS_PER_S) /* On such a link, the claim may be queued behind chunks. */
 #define RELAY_SWEEP_NS (250 * NS_PER_MS)
 #define RELAY_HALVES_MAX 1024 /* of each kind: they are searched linearly, and claims must leave most of REQUESTS_MAX to others */
 #define CLAIM_BYTES_MAX 8192 /* of a request that may wait; a client's has a quarter of that */
@@ -148,13 +149,13 @@ static void sweep(struct env_timer *t)
         env_timer_set(s->env, t, now + RELAY_SWEEP_NS);
 }
 
-static struct relay_half *half_new(struct storage_server *s, const struct relay_req *blocks)
+static struct relay_half *half_new(struct storage_server *s, const struct relay_req *blocks, uint64_t wait_ns)
 {
     struct relay_half *h = tc_calloc(1, sizeof(*h));
     uint64_t now = env_now(s->env);
 
     h->blocks = *blocks;
-    h->expires = now + RELAY_WAIT_NS;
+    h->expires = now + wait_ns;
     s->relay.timer.fn = sweep;
     if (!env_timer_armed(&s->relay.timer))
         env_timer_set(s->env, &s->relay.timer, now + RELAY_SWEEP_NS);
@@ -171,7 +172,7 @@ static void park(struct storage_server *s, const struct relay_req *blocks, struc
             break;
         buf_unref(unpark(s, h));
     }
-    h = half_new(s, blocks);
+    h = half_new(s, blocks, PAYLOAD_WAIT_NS);
     h->payload = buf_ref(payload);
     DL_APPEND(s->relay.parked, h);
     s->relay.n_parked++;
@@ -202,7 +203,7 @@ bool relay_claim(struct request *q)
         request_reply(q, -TC_E_AGAIN, NULL, NULL, NULL);
         return false;
     }
-    h = half_new(s, &blocks);
+    h = half_new(s, &blocks, CLAIM_WAIT_NS);
     h->claim = q;
     DL_APPEND(s->relay.claims, h);
     s->relay.n_claims++;
