@@ -37,7 +37,7 @@ scene_lib = static_library('scene', 'scene.c', 'everyday.c', 'stripes.c', 'strip
 
 # Scripted cases, by theme.
 foreach cases : ['test-cases-classes',
-  'test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay',
+  'test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay', 'test-cases-slow-links',
   'test-cases-replicas',
   'test-cases-narrow', 'test-cases-lock-turns', 'test-cases-lease-turns', 'test-cases-events', 'test-cases-missing-disks',
   'test-cases-gaps', 'test-cases-stripes', 'test-cases-jobs', 'test-cases-encoder', 'test-cases-stub-reads',

@@ -340,7 +340,7 @@ static void write_piece(struct tc_client *c, struct inode *i, struct buf *data, 
     static const uint8_t zeros[BLOCK_SIZE];
     size_t head = (BLOCK_SIZE - off % BLOCK_SIZE) % BLOCK_SIZE, tail;
 
-    if (data && len < COPY_BELOW) {
+    if (data && len < CHUNK_SIZE) { /* The pieces of a chunk are gathered, so that it leaves as one write. */
         write_copy(c, i, data->data + data_off, off, len, false);
         return;
     }

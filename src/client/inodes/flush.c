@@ -351,6 +351,7 @@ static void flight_launch(struct tc_client *c, struct inode *i, struct extent *e
                            .zero = !e->buf,
                            .settles = e->anew,
                            .synchronous = opened_synchronously(i),
+                           .background = c->flushing_old,
                            .barrier = i->barrier,
                            .data_off = e->off,
                            .sums = f->sums,
@@ -488,13 +489,30 @@ bool flights_upto(const struct inode *i, uint64_t seq)
     return false;
 }
 
+void flush_finished_chunks(struct tc_client *c, struct inode *i, uint64_t off, uint64_t end, uint64_t old_size)
+{
+    const uint64_t next = end / CHUNK_SIZE * BLOCKS_PER_CHUNK;
+
+    if (off / CHUNK_SIZE == end / CHUNK_SIZE || c->flight_bytes >= FLIGHT_BYTES_MAX ||
+        !flush_launch(c, i, off / CHUNK_SIZE * BLOCKS_PER_CHUNK, next - 1))
+        return;
+    /* If only this write's data is left, it gets the full time to become a chunk. */
+    if (i->dirty_prev && old_size <= next * BLOCK_SIZE && next + i->dirty_blocks == (end + BLOCK_SIZE - 1) / BLOCK_SIZE) {
+        DL_DELETE2(c->dirty_list, i, dirty_prev, dirty_next);
+        DL_APPEND2(c->dirty_list, i, dirty_prev, dirty_next);
+        i->dirty_since = env_now(c->env);
+    }
+}
+
 void flush_pressure(struct tc_client *c)
 {
     struct inode *i, *tmp;
 
     DL_FOREACH_SAFE2(c->dirty_list, i, tmp, dirty_next)
     {
-        if (c->flight_bytes >= FLIGHT_BYTES_MAX)
+        /* If most of the buffer is in flight, room comes as soon as it can. The rest is likely to be chunks that are not finished yet. */
+        if (c->flight_bytes >= FLIGHT_BYTES_MAX ||
+            (c->flight_bytes && c->dirty_bytes - c->flight_bytes <= MAX(c->dirty_max / 4, (uint64_t)CHUNK_SIZE)))
             break;
         (void)flush_all(c, i);
     }
@@ -509,6 +527,12 @@ static uint64_t age_margin(const struct tc_client *c)
     const struct map *m = c->link.map;
 
     return c->dirty_age / 8 * MIN(MAX(m->n_stores / MAX(m->n, 1U), 1U), 4U);
+}
+
+/* Its writer has outrun the link and will finish the chunk. The part that exists would only wait behind the earlier chunks. */
+static bool awaits_rest_of_chunk(const struct tc_client *c, const struct inode *i)
+{
+    return c->room_wq.head && i->dirty_blocks < BLOCKS_PER_CHUNK && i->flight_data >= BLOCKS_PER_CHUNK;
 }
 
 static void age_tick(struct env_timer *t)
@@ -527,8 +551,10 @@ static void age_tick(struct env_timer *t)
             next = now + 20 * NS_PER_MS;
             break;
         }
-        if (!flush_all(c, i))
+        c->flushing_old = true;
+        if (awaits_rest_of_chunk(c, i) || !flush_all(c, i))
             next = MIN(next, now + 50 * NS_PER_MS);
+        c->flushing_old = false;
     }
     if (c->dirty_list)
         env_timer_set(c->env, t, next);

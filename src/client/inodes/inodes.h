@@ -40,7 +40,7 @@
 #define CLEAN_WAIT_NS (3 * NS_PER_S) /* an unasked release waits so long for the last of N */
 #define LEASE_ITEMS_MAX 1024
 #define ASSERTED_MAX (4 * LEASE_ITEMS_MAX)
-#define COPY_BELOW (512u << 10)    /* smaller writes are gathered by copying, larger ones referenced */
+#define BULK_WRITE_MIN (512u << 10) /* Such writers get longer turns (PROTOCOL 3.11). */
 #define CLEAN_KEEP_BLOCKS 16       /* flushed extents up to this size stay readable here */
 #define FLIGHT_BYTES_MAX (64u << 20) /* background flushing stops above this */
 #define FILE_SIZE_MAX ((uint64_t)UINT32_MAX * CHUNK_SIZE)
@@ -572,6 +572,7 @@ struct tc_client {
     } recent; /* block_count.c */
     struct extent *clean_lru;
     struct env_timer age_timer;
+    bool flushing_old; /* That timer is flushing data that nobody waits for. */
     struct waitq room_wq;
     bool room_overtaken; /* Mapped pages have passed the calls in room_wq (dirty_admit()). */
     int64_t room_credit; /* While this is positive, those calls may write although the buffer is full. */
@@ -822,6 +823,8 @@ bool flights_upto(const struct inode *i, uint64_t seq);
 bool flush_launch(struct tc_client *c, struct inode *i, uint64_t first, uint64_t last);
 bool flush_all(struct tc_client *c, struct inode *i);
 bool flush_pending(struct tc_client *c, struct inode *i); /* what waited for reach or a truncate */
+/* Flushes the chunks that a write of [@off, @end) has finished, if it is sequential. */
+void flush_finished_chunks(struct tc_client *c, struct inode *i, uint64_t off, uint64_t end, uint64_t old_size);
 void flush_pressure(struct tc_client *c); /* write the oldest to get room */
 void dirty_init(struct tc_client *c);
 void dirty_fini(struct tc_client *c);

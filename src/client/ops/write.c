@@ -166,7 +166,7 @@ static bool write_enter_for(struct write_call *w)
 
     i->write_end = w->append || w->w.mapped ? 0 : w->off + w->len;
     i->write_append = w->append ? w->len : 0;
-    i->write_bulk = w->len >= COPY_BELOW;
+    i->write_bulk = w->len >= BULK_WRITE_MIN;
     waits = write_enter(&w->w);
     i->write_end = i->write_append = 0;
     i->write_bulk = false;
@@ -457,9 +457,7 @@ static void write_tick(struct tc_call *call)
     w->kernel_end = w->off + w->len;
     w->off = off;
     w->data = buf_unref(w->data);
-    /* A chunk that a sequential writer has finished is flushed early. */
-    if (off / CHUNK_SIZE != end / CHUNK_SIZE && c->flight_bytes < FLIGHT_BYTES_MAX)
-        (void)flush_launch(c, i, off / CHUNK_SIZE * BLOCKS_PER_CHUNK, end / CHUNK_SIZE * BLOCKS_PER_CHUNK - 1);
+    flush_finished_chunks(c, i, off, end, old_size);
     if (c->dirty_bytes > c->dirty_max / 2)
         flush_pressure(c);
     if (!append_purge(w, old_size))
