@@ -59,6 +59,7 @@ common_sources = files(
   'env/os_unauthenticated.c',
   'env/os_step.c',
   'env/os_wait.c',
+  'env/os_workers.c',
   'env/vfs.c',
   'env/vfs_posix.c',
   'env/vfs_split.c',

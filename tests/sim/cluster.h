@@ -43,6 +43,7 @@ struct cluster_options {
     bool lockers;         /* and locks are among the work */
     const struct kernel_ops *kernel; /* a page cache above each client (kernel.h); NULL: none */
     bool evict;           /* clients cache only a few inodes */
+    bool workers;         /* clients have them (sim_node_give_workers()) */
     bool relay;           /* clients have writes of any size relayed (PROTOCOL 4.11) */
     bool distant;         /* clients are 20 to 100 ms from the servers (PROTOCOL 4.16) */
     bool outlive;         /* every other client goes on where it was killed (docs/internals/FUSE.md 7) */

@@ -119,6 +119,8 @@ void sim_net_cut(struct sim *s, struct sim_node *a, struct sim_node *b, bool cut
 void sim_net_heal(struct sim *s); /* all ways */
 /* Every message from @a to @b comes @ns later than it would, from now on. */
 void sim_net_lag(struct sim *s, struct sim_node *a, struct sim_node *b, uint64_t ns);
+/* From now on, work of any size is left to workers (env_offloads()), which finish it in a random order. */
+void sim_node_give_workers(struct sim_node *n);
 /* Limits each direction of the connections that @n makes, all together. A limit can be changed, but not removed. */
 void sim_node_limit_link(struct sim_node *n, uint64_t ns_per_byte);
 uint64_t sim_node_link_bytes(const struct sim_node *n, bool received); /* that this link has carried */

@@ -13,7 +13,7 @@
 #include "common/env/resolver.h"
 #include "sim/sim_internal.h"
 
-enum { TURN_NS = 1000, JOB_START_NS = 20000 };
+enum { TURN_NS = 1000, JOB_START_NS = 20000, WORK_NS = 200000 };
 
 /* ---- events --------------------------------------------------------------------------------------- */
 
@@ -272,6 +272,55 @@ static void sim_job_submit(struct env *e, struct env_queue *q, struct env_job *j
     job_start(se, job);
 }
 
+/* A worker's job keeps its event in `queue`. One in fifty waits long for a CPU. */
+static void work_schedule(struct sim_env *se, enum sim_kind kind, struct env_job *job)
+{
+    struct sim_node *n = se->node;
+    const uint64_t longest = sim_below(&n->rng, 50) ? WORK_NS : 50 * WORK_NS;
+    struct sim_event *ev = sim_schedule(n->sim, kind, se, n->sim->now + sim_below(&n->rng, longest));
+
+    ev->u.job = job;
+    job->queue = (struct env_queue *)(void *)ev;
+}
+
+static void sim_work_submit(struct env *e, struct env_job *job)
+{
+    ASSERT(e->offload_min && !job->queue);
+    if (!env_of(e)->dead)
+        work_schedule(env_of(e), SIM_WORK_RUN, job);
+}
+
+static void sim_work_cancel(struct env *e, struct env_job *job)
+{
+    if (job->queue && !env_of(e)->dead)
+        ((struct sim_event *)(void *)job->queue)->u.job = NULL;
+    job->queue = NULL;
+}
+
+static void run_work(const struct sim_event *ev)
+{
+    struct env_job *job = ev->u.job;
+
+    if (!job)
+        return;
+    job->queue = NULL;
+    if (ev->kind == SIM_WORK_RUN) {
+        job->run(job);
+        work_schedule(ev->env, SIM_WORK_DONE, job);
+        return;
+    }
+    work_step_begin();
+    job->done(job);
+    (void)work_step_end();
+}
+
+void sim_node_give_workers(struct sim_node *n)
+{
+    n->has_workers = true;
+    if (n->env)
+        n->env->env.offload_min = 1;
+}
+
 /* Keys of the simulated world are their own numbers. A node has the secret if it shows the servers' key. */
 static int sim_derive(struct env *e, uint64_t key, uint32_t generation, uint32_t *ret_secret, uint8_t ret[ENV_KEY_BYTES])
 {
@@ -327,6 +376,8 @@ static const struct env_ops sim_env_ops = {
     .defer_cancel = sim_defer_cancel,
     .queue_init = sim_queue_init,
     .job_submit = sim_job_submit,
+    .work_submit = sim_work_submit,
+    .work_cancel = sim_work_cancel,
     .listen = sim_listen,
     .connect = sim_connect,
     .send = sim_send,
@@ -441,6 +492,10 @@ static void run_event(struct sim *s, struct sim_event *ev)
         break;
     case SIM_JOB_DONE:
         run_job_done(ev->env, ev->u.job);
+        break;
+    case SIM_WORK_RUN:
+    case SIM_WORK_DONE:
+        run_work(ev);
         break;
     case SIM_MSG:
         sim_net_deliver(s, ev);
@@ -585,6 +640,7 @@ struct env *sim_node_boot(struct sim_node *n)
     sim_disk_reopen(n->disk);
     se->env.ops = &sim_env_ops;
     se->env.vfs = sim_disk_vfs(n->disk);
+    se->env.offload_min = n->has_workers;
     se->node = n;
     se->tasks_tail = &se->tasks;
     se->next = n->sim->envs;

@@ -5,7 +5,7 @@
 #include "common/base/work.h"
 #include "sim/sim.h"
 
-enum sim_kind { SIM_TIMER, SIM_TASKS, SIM_JOB_RUN, SIM_JOB_DONE, SIM_MSG, SIM_CALL };
+enum sim_kind { SIM_TIMER, SIM_TASKS, SIM_JOB_RUN, SIM_JOB_DONE, SIM_MSG, SIM_CALL, SIM_WORK_RUN, SIM_WORK_DONE };
 
 struct sim_env {
     struct env env;
@@ -67,6 +67,7 @@ struct sim_node {
     struct sim_event *held, **held_tail;
     uint64_t stall_until;
     bool disk_frozen;
+    bool has_workers;
     const char *key_trouble;
     uint64_t true_base, local_base; /* of the monotonic clock */
     int64_t drift_ppm, wall_offset;

@@ -345,6 +345,8 @@ static bool run_one(void)
     bool ok;
 
     check_clients(c);
+    for (unsigned i = 0; opt.workers && i < opt.n_client; i++)
+        sim_node_give_workers(c->clients[i].node);
     if (opt.distant)
         move_clients(c, true);
     if (opt.restores) {

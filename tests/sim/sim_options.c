@@ -126,7 +126,8 @@ static void swarm_draw(struct cluster_options *o)
     struct sim_rng rng = sim_stream(o->seed, 0x5a4, 0), full = sim_stream(o->seed, 0x5a5, 0),
                    behind = sim_stream(o->seed, 0x5a6, 0), keys = sim_stream(o->seed, 0x5a7, 0),
                    snapshots = sim_stream(o->seed, 0x5a8, 0), trash = sim_stream(o->seed, 0x5a9, 0),
-                   clones = sim_stream(o->seed, 0x5aa, 0), relay = sim_stream(o->seed, 0x5c1, 0);
+                   clones = sim_stream(o->seed, 0x5aa, 0), relay = sim_stream(o->seed, 0x5c1, 0),
+                   workers = sim_stream(o->seed, 0x5f7, 0);
 
     o->n_meta = metas[sim_below(&rng, ARRAY_SIZE(metas))];
     o->n_store = stores[sim_below(&rng, ARRAY_SIZE(stores))];
@@ -159,6 +160,8 @@ static void swarm_draw(struct cluster_options *o)
         o->clones = true;
     if (sim_below(&relay, 3) == 0)
         o->relay = true;
+    if (sim_below(&workers, 2) == 0)
+        o->workers = true;
     if (sim_below(&full, 4) == 0)
         o->faults |= FAULT_FULL;
     if (sim_below(&rng, 4) == 0 || o->lockers) /* last: the other draws of a seed are what they were */
@@ -305,6 +308,7 @@ static const char help[] =
     "--relaxed: actors pause ten times as long between their turns, so that more data becomes idle.\n"
     "--evict: clients cache only a few inodes.\n"
     "--relay: writes of any size are relayed, not only large ones.\n"
+    "--workers: clients leave checksums of any size to workers, which finish in a random order.\n"
     "--distant: the round trip from each client to the servers takes 20 to 100 ms.\n"
     "--behind: clients write names behind. --keys: all have keys, which are added, renewed and revoked.\n"
     "--snapshots: made, read and removed all the time. --trash: what was removed is kept, and comes back.\n"
@@ -335,7 +339,7 @@ static void refuse_ineffective(const struct run_options *o, const struct sim_opt
 
     require(options, "runs", !o->minutes, "with --minutes");
     require(options, "work lockers clones relaxed quota backups", !b->restores, "with --restores, which has a workload of its own");
-    require(options, "actors lockers kernel evict relay distant outlive behind snapshots trash clones relaxed restores", b->n_client,
+    require(options, "actors lockers kernel evict relay workers distant outlive behind snapshots trash clones relaxed restores", b->n_client,
             "without clients");
     require(options, "work", b->n_client || !b->work, "without clients");
     require(options, "lockers", work, "with --swarm --work=none");
@@ -407,6 +411,7 @@ bool options_parse(int argc, char **argv, struct run_options *ret)
         {"kernel", .flag = &kernel},
         {"evict", .flag = &b->evict},
         {"relay", .flag = &b->relay},
+        {"workers", .flag = &b->workers},
         {"distant", .flag = &b->distant},
         {"behind", .flag = &b->behind},
         {"keys", .flag = &b->keys},

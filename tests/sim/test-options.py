@@ -31,7 +31,8 @@ FAULT_OF = {'strike': 'all', 'hurt': 'damage', 'change': 'members', 'move': 'mov
 # A flag changes nothing in a seed that draws it anyway, so choose other seeds if the swarm's draws change.
 FLAGS = {'--seed=12': '', '--time=2': '', '--lockers': '', '--kernel': '', '--distant': '', '--behind': '', '--keys': '',
          '--snapshots': '', '--trash': '', '--clones': '', '--backups': '', '--quota': '', '--relaxed': '--seed=6', '--work=walks': '',
-         '--evict': '--seed=7', '--relay': '--seed=7', '--outlive': '--clients=2 --faults=kill-client --strike=1 --time=3',
+         '--evict': '--seed=7', '--relay': '--seed=7', '--workers': '--seed=7',
+         '--outlive': '--clients=2 --faults=kill-client --strike=1 --time=3',
          '--faults=net': '--strike=1 --faults=clock', '--rules-off=PREVOTE': '--metas=3'}
 # These have tests of their own.
 OTHERS = {'swarm', 'restores', 'runs', 'minutes', 'keep-going', 'expect-failure', 'coverage', 'require-coverage', 'verbose', 'messages',

@@ -113,6 +113,8 @@ struct env_ops {
     void (*defer_cancel)(struct env *e, struct env_task *t);
     void (*queue_init)(struct env *e, struct env_queue *q, bool serial);
     void (*job_submit)(struct env *e, struct env_queue *q, struct env_job *j);
+    void (*work_submit)(struct env *e, struct env_job *j); /* These two are needed only if env.offload_min is set. */
+    void (*work_cancel)(struct env *e, struct env_job *j);
     int (*listen)(struct env *e, const char *endpoint, net_on_msg_fn *fn, void *arg, struct net_port **ret_port);
     int (*connect)(struct env *e, const char *endpoint, net_on_msg_fn *fn, void *arg, struct net_port **ret_port);
     int (*send)(struct net_port *p, uint64_t peer, struct buf *head, struct buf *payload);
@@ -134,6 +136,7 @@ struct env_ops {
 struct env {
     const struct env_ops *ops;
     struct vfs *vfs;
+    uint64_t offload_min; /* the fewest bytes that are worth a worker; 0 if there are no workers */
 };
 
 struct net_port {
@@ -210,6 +213,30 @@ static inline void env_job_submit_from(const char *origin, struct env *e, struct
 {
     j->origin = origin;
     e->ops->job_submit(e, q, j);
+}
+
+/* Whether a pass over so many bytes should be left to a worker. */
+static inline bool env_offloads(const struct env *e, uint64_t bytes)
+{
+    return e->offload_min && bytes >= e->offload_min;
+}
+
+/*
+ * Gives a job to the workers, after env_offloads() has agreed. Its run() only computes or copies, and must not wait for the loop. Such jobs
+ * finish in any order.
+ */
+#define env_work_submit(...) env_work_submit_from(__FILE__, __VA_ARGS__)
+static inline void env_work_submit_from(const char *origin, struct env *e, struct env_job *j)
+{
+    j->origin = origin;
+    e->ops->work_submit(e, j);
+}
+
+/* Takes such a job back, and waits if it is running. Its done() is not called. This is harmless for a zeroed or finished job. */
+static inline void env_work_cancel(struct env *e, struct env_job *j)
+{
+    if (e->offload_min)
+        e->ops->work_cancel(e, j);
 }
 
 static inline struct vfs *env_vfs(struct env *e)

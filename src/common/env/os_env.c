@@ -399,6 +399,12 @@ static bool start_apart(struct os_env *e, struct env_queue *q, struct env_job *j
     return false;
 }
 
+void os_jobs_announce(struct os_env *e)
+{
+    atomic_store(&e->done_any, true);
+    wake(e);
+}
+
 void os_jobs_done(struct os_env *e)
 {
     struct env_job *j;
@@ -419,6 +425,7 @@ void os_jobs_done(struct os_env *e)
         os_step_end(e);
         j = next;
     }
+    os_workers_done(e->workers);
 }
 
 /* ---- descriptors and signals ------------------------------------------------------------------ */
@@ -565,6 +572,8 @@ static const struct env_ops os_ops = {
     .defer_cancel = os_defer_cancel,
     .queue_init = os_queue_init,
     .job_submit = os_job_submit,
+    .work_submit = os_work_submit,
+    .work_cancel = os_work_cancel,
     .listen = os_secure_listen,
     .connect = os_secure_connect,
     .send = os_secure_send,
@@ -656,6 +665,7 @@ struct env *os_env_free(struct env *env)
         pthread_join(e->threads[i], NULL);
     os_inline_free(e);
     os_keys_close(e);
+    os_workers_free(e->workers);
     os_net_fini(e);
     if (e->event_fd >= 0)
         (void)close(e->event_fd);

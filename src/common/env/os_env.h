@@ -23,6 +23,7 @@
 
 #define OS_ENV_MSGS_PER_TURN 64
 #define OS_ENV_HOLD_MS 300
+#define OS_ENV_WORKERS_MAX 64
 
 struct os_env_options {
     uint32_t threads;          /* of disk; 0: 8 */
@@ -40,6 +41,11 @@ struct env *os_env_free(struct env *e);
 
 /* Lowers os_env_options.window_bytes from its default. */
 void os_env_set_window(struct env *e, uint64_t bytes);
+
+/* Allows up to @n threads for env_work_submit() and for large payloads. There are none at first. Call it before opening any port. */
+void os_env_set_workers(struct env *e, uint32_t n);
+/* The number that suits the CPUs which this process may use. It is 0 if there are too few for workers to pay. */
+uint32_t os_env_usual_workers(void);
 
 /* Runs turns until os_env_stop(). Returns its code. May be called again. */
 int os_env_run(struct env *e);

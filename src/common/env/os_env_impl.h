@@ -80,6 +80,8 @@ struct os_env {
     struct env_job *done_head, **done_tail;
     bool quit;
 
+    struct os_workers *workers; /* NULL if there are none */
+
     /* Jobs that the loop does itself (os_inline_jobs.c). The three bools below under @lock. */
     bool has_quick;
     pthread_t loopers[2];
@@ -157,6 +159,14 @@ void os_turn(struct os_env *e);
 void os_job_give(struct os_env *e, struct env_job *j); /* to the disk threads */
 void os_job_over(struct os_env *e, struct env_job *j); /* done() is due */
 void os_jobs_done(struct os_env *e);                   /* calls them */
+void os_jobs_announce(struct os_env *e);               /* From any thread: the workers have finished one. */
+
+/* ---- os_workers.c ---- */
+
+void os_work_submit(struct env *env, struct env_job *j);
+void os_work_cancel(struct env *env, struct env_job *j);
+void os_workers_done(struct os_workers *w); /* These two accept NULL. */
+void os_workers_free(struct os_workers *w);
 
 /* ---- os_inline_jobs.c ---- */
 
