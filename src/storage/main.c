@@ -213,6 +213,7 @@ static int run(const struct cli *c, struct config *config, uint32_t id)
     LOG_INFO("storage", "tercet-storage started", "version=%s commit=%s", tc_version, tc_commit);
     (void)config_updater_new(d.env, config->path, node->endpoint, group, server, CONFIG_UPDATE_NS);
     os_env_allow_inline_jobs(d.env);
+    os_env_align_writes(d.env, cfg.memory.aligned);
     daemon_ready();
     r = os_env_run(d.env);
     fflush(NULL);

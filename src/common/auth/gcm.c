@@ -235,11 +235,16 @@ void gcm_seal(struct gcm *g, const uint8_t key[GCM_KEY_BYTES], const uint8_t *fr
 
 bool gcm_open(struct gcm *g, const uint8_t key[GCM_KEY_BYTES], uint8_t *data, uint32_t len)
 {
+    return gcm_open_into(g, key, data, data, len);
+}
+
+bool gcm_open_into(struct gcm *g, const uint8_t key[GCM_KEY_BYTES], const uint8_t *from, uint8_t *to, uint32_t len)
+{
     bool fits;
 
     ASSERT(key);
     key_set(g->once, key);
-    fits = gcm_key_open(g->once, &(struct gcm_text){.nonce = zero_nonce, .from = data, .to = data, .len = len});
+    fits = gcm_key_open(g->once, &(struct gcm_text){.nonce = zero_nonce, .from = from, .to = to, .len = len});
     key_set(g->once, NULL);
     return fits;
 }

@@ -32,6 +32,8 @@ const char *gcm_name(const struct gcm *g);
 void gcm_seal(struct gcm *g, const uint8_t key[GCM_KEY_BYTES], const uint8_t *from, uint8_t *to, uint32_t len);
 /* Decrypts @len bytes in place; the tag follows them. Returns false if the tag is wrong, and the bytes must not be used then. */
 TC_MUST_CHECK bool gcm_open(struct gcm *g, const uint8_t key[GCM_KEY_BYTES], uint8_t *data, uint32_t len);
+/* The same into @to, which is @from or does not overlap it. */
+TC_MUST_CHECK bool gcm_open_into(struct gcm *g, const uint8_t key[GCM_KEY_BYTES], const uint8_t *from, uint8_t *to, uint32_t len);
 
 /* ---- keys that seal many messages ---- */
 

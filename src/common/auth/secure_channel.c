@@ -502,3 +502,18 @@ int secure_payload_open(struct secure_context *h, struct buf *b, const uint8_t k
     b->len -= GCM_TAG_BYTES;
     return 0;
 }
+
+int secure_payload_open_into(struct secure_context *h, const struct buf *b, const uint8_t key[ENV_KEY_BYTES], struct buf *to)
+{
+    ASSERT(b->len == to->len + GCM_TAG_BYTES);
+    return gcm_open_into(gcm_of(h), key, b->data, to->data, to->len) ? 0 : -TC_E_BAD_MESSAGE;
+}
+
+struct buf *secure_payload_prepare(struct secure_context *h, uint32_t len, uint8_t ret_key[ENV_KEY_BYTES])
+{
+    struct buf *b = room_get(len + GCM_TAG_BYTES);
+
+    fresh_key(h, ret_key);
+    b->len = len + GCM_TAG_BYTES;
+    return b;
+}

@@ -55,3 +55,7 @@ TC_MUST_CHECK int secure_open(struct secure *s, struct slice in, struct buf **re
 struct buf *secure_payload_seal(struct secure_context *h, struct buf *plain, uint8_t ret_key[ENV_KEY_BYTES]);
 /* Decrypts @b in place, so the caller must hold the only reference. Returns BAD_MESSAGE if the payload was altered. */
 TC_MUST_CHECK int secure_payload_open(struct secure_context *h, struct buf *b, const uint8_t key[ENV_KEY_BYTES]);
+/* Decrypts @b into @to, whose length says how much is expected. */
+TC_MUST_CHECK int secure_payload_open_into(struct secure_context *h, const struct buf *b, const uint8_t key[ENV_KEY_BYTES], struct buf *to);
+/* Returns a buffer for the ciphertext of @len bytes, and a new single-use key, for a caller that runs gcm_seal() on another thread. */
+struct buf *secure_payload_prepare(struct secure_context *h, uint32_t len, uint8_t ret_key[ENV_KEY_BYTES]);

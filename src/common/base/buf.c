@@ -51,6 +51,33 @@ struct buf *buf_wrap(void *data, uint32_t len, void (*free_fn)(struct buf *b), v
     return b;
 }
 
+struct view {
+    struct buf buf;
+    struct buf *parent, *attachment;
+};
+
+static void view_end(struct buf *b)
+{
+    buf_unref(container_of(b, struct view, buf)->parent);
+    buf_unref(container_of(b, struct view, buf)->attachment);
+}
+
+struct buf *buf_view(struct buf *parent, uint32_t off, uint32_t len)
+{
+    struct view *v = tc_malloc(sizeof *v);
+
+    ASSERT((uint64_t)off + len <= parent->len);
+    buf_init(&v->buf, parent->data + off, len, len)->free_fn = view_end;
+    v->parent = buf_ref(parent);
+    v->attachment = NULL;
+    return &v->buf;
+}
+
+struct buf **buf_view_attachment(struct buf *b)
+{
+    return b->free_fn == view_end ? &container_of(b, struct view, buf)->attachment : NULL;
+}
+
 struct buf *buf_ref(struct buf *b)
 {
     unsigned before = atomic_fetch_add_explicit(&b->refs, 1, memory_order_relaxed);

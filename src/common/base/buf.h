@@ -32,6 +32,10 @@ struct buf *buf_copy(const void *data, uint32_t len);
 /* New buffer around foreign memory; @free_fn(b) frees data (not b) with the last reference, on
  * whatever thread drops it. */
 struct buf *buf_wrap(void *data, uint32_t len, void (*free_fn)(struct buf *b), void *arg);
+/* New buffer for a part of @parent, which it references. */
+struct buf *buf_view(struct buf *parent, uint32_t off, uint32_t len);
+/* Where the transport keeps the ciphertext of a view for as long as the view exists, or NULL if @b is none. */
+struct buf **buf_view_attachment(struct buf *b);
 struct buf *buf_ref(struct buf *b);
 /* Of buf_new(), with its tail, and the caller's reference is the only one: he may change it, for nobody will look. */
 bool buf_is_alone(const struct buf *b);

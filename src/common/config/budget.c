@@ -27,6 +27,7 @@ struct storage_budget budget_of_storage(uint64_t memory_max)
         .reads = 8 * percent,
         .unsent = 6 * percent,
         .relayed = 3 * percent,
+        .aligned = MIN(4 * percent, UINT64_C(16) << 20),
         .listings = 2 * percent,
         .replay = 25 * percent,
     };

@@ -30,6 +30,7 @@ struct storage_budget {
     uint64_t reads;       /* read replies that are being assembled; as much again for chunks fetched from other nodes */
     uint64_t unsent;      /* replies that clients have not received yet */
     uint64_t relayed;     /* relayed data that no write has claimed yet; as much again for data being relayed to other nodes */
+    uint64_t aligned;     /* buffers for whole chunks that are kept for reuse; those in use count towards the shares above */
     uint64_t listings;    /* each of three lists of chunks: to compare or rebuild, to repair, and to check for orphans */
     uint64_t replay;      /* what a restart rebuilds from the journal, while the other shares are still unused */
 };

@@ -47,6 +47,9 @@ void os_env_set_workers(struct env *e, uint32_t n);
 /* The number that suits the CPUs which this process may use. It is 0 if there are too few for workers to pay. */
 uint32_t os_env_usual_workers(void);
 
+/* For a storage node: large encrypted writes arrive in buffers that suit direct I/O, of which up to @pool_bytes are kept for reuse. */
+void os_env_align_writes(struct env *e, uint64_t pool_bytes);
+
 /* Runs turns until os_env_stop(). Returns its code. May be called again. */
 int os_env_run(struct env *e);
 /* Makes os_env_run() return @code after the current turn. From any thread or callback. */

@@ -196,6 +196,9 @@ int os_net_listen(struct env *env, const char *endpoint, net_on_msg_fn *fn, void
 int os_net_connect(struct env *env, const char *endpoint, net_on_msg_fn *fn, void *arg,
                    struct net_port **ret_port);
 int os_net_send(struct net_port *p, uint64_t peer, struct buf *head, struct buf *payload);
+/* For a connected port: counts @bytes that will be sent later towards the window, or stops doing so if they are negative. */
+void os_net_reserve(struct net_port *p, int64_t bytes);
+int os_net_send_admitted(struct net_port *p, struct buf *head, struct buf *payload); /* whether or not the window is full */
 void os_net_close(struct net_port *p);
 /* Less than the window waits for this peer. */
 bool os_net_has_room(struct net_port *p, uint64_t peer);

@@ -1,48 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An env's key: reloading it periodically, deriving client keys, deciding whether plaintext is allowed, and encrypting payloads.
- *
- * A payload that goes to several servers in one turn of the loop is encrypted only once. That is safe because servers trust each other. Two
- * clients never get the same ciphertext, because anyone who has a payload's key can forge another payload that passes verification.
+ * An env's key: reloading it periodically, deriving client keys, and deciding whether plaintext is allowed.
  */
 #include "common/env/os_keys.h"
-
-#include <string.h>
-
-#include <sodium.h>
 
 #include "common/auth/cpu_aes.h"
 #include "common/auth/own_key.h"
 #include "common/base/log.h"
-
-static void forget_last(struct os_keys *k)
-{
-    if (!k->last.plain)
-        return;
-    k->last.plain = buf_unref(k->last.plain);
-    k->last.sealed = buf_unref(k->last.sealed);
-    sodium_memzero(k->last.key, sizeof k->last.key);
-}
-
-static void on_forget(struct env_task *t)
-{
-    forget_last(container_of(t, struct os_keys, last.forget));
-}
-
-struct buf *os_keys_seal(struct os_keys *k, struct buf *plain, uint8_t ret_key[ENV_KEY_BYTES])
-{
-    if (buf_is_alone(plain)) /* It cannot be sent to a second server, so there is nothing to cache. */
-        return secure_payload_seal(k->home, plain, ret_key);
-    if (k->last.plain != plain) { /* The cached reference keeps the buffer unchanged and its address unique. */
-        forget_last(k);
-        k->last.plain = buf_ref(plain);
-        k->last.sealed = secure_payload_seal(k->home, buf_ref(plain), k->last.key);
-        env_defer(&k->env->base, &k->last.forget);
-    }
-    buf_unref(plain);
-    memcpy(ret_key, k->last.key, ENV_KEY_BYTES);
-    return buf_ref(k->last.sealed);
-}
 
 bool os_keys_may_plain(const struct os_keys *k)
 {
@@ -93,7 +57,6 @@ void os_keys_open(struct os_env *e)
     k->version = own_key_version();
     use_own_key(k);
     k->look.fn = on_look;
-    k->last.forget.fn = on_forget;
     if (own_key_watched())
         env_timer_set(&e->base, &k->look, env_now(&e->base) + OWN_KEY_RELOAD_NS);
 }
@@ -105,7 +68,7 @@ void os_keys_close(struct os_env *e)
     if (!k)
         return;
     secure_ports_free(k);
-    forget_last(k);
+    payloads_close(k);
     secure_context_free(k->home);
     free(k);
     e->keys = NULL;

@@ -4,12 +4,12 @@
  * (env). PROTOCOL 12.1 describes the protocol. A port is a listening or connected ZeroMQ socket.
  *
  *   os_keys.c             holds an env's key, reloads it, and decides whether plaintext is allowed.
+ *   os_payloads.c         encrypts and decrypts payloads, as rarely as possible and on workers if there are any.
  *   os_tls_link.c         frames the handshake and the messages of one TLS session, which is called a link.
  *   os_unauthenticated.c  limits the number of connections that have not authenticated.
  *   os_net_secure.c       wraps the plaintext ports of os_net.c in ports that maintain links to their peers.
  *
- * Besides checking the key file every 10 s, os_keys.c derives client keys for a server, lists and replaces its secrets, and encrypts
- * ("seals") a payload only once if it goes to several servers.
+ * Besides checking the key file every 10 s, os_keys.c derives client keys for a server, and lists and replaces its secrets.
  *
  * Only files in this directory and their tests include this header.
  */
@@ -35,10 +35,13 @@ struct os_keys {
     struct handshake_limit handshakes; /* limits the rate of incoming handshakes */
     uint64_t told_at; /* when a failure to authenticate was last logged */
     struct {
-        struct buf *plain, *sealed; /* the payload that was last sealed in this turn of the loop */
+        struct buf *plain, *sealed; /* the payload that was last sealed, or received for relaying, in this turn of the loop */
         uint8_t key[ENV_KEY_BYTES];
         struct env_task forget; /* clears this cache */
     } last;
+    struct payload_work *work; /* os_payloads.c: what workers are doing, and the messages that wait for it */
+    uint32_t n_opening;
+    struct chunk_pool *pool; /* os_env_align_writes(); NULL if that has not been called */
     struct secure_port *ports;
 };
 
@@ -46,11 +49,30 @@ void os_keys_open(struct os_env *e);
 void os_keys_close(struct os_env *e);
 /* Whether this process may currently send in plaintext. */
 bool os_keys_may_plain(const struct os_keys *k);
+
+/* ---- os_payloads.c ---- */
+
 /*
- * Encrypts a payload for a server, and reuses the result if the same buffer goes to further servers in this turn of the loop. It consumes
- * @plain, and the caller drops the result.
+ * Encrypts a payload for a server. The result is reused if the same buffer goes to further servers in this turn of the loop, or at any time
+ * if it is a view (buf_view()). It consumes @plain, and the caller drops the result.
  */
-struct buf *os_keys_seal(struct os_keys *k, struct buf *plain, uint8_t ret_key[ENV_KEY_BYTES]);
+struct buf *payload_seal(struct os_keys *k, struct buf *plain, uint8_t ret_key[ENV_KEY_BYTES]);
+/* Returns a reference to the plaintext of @sealed, which may be that buffer itself, or NULL if it was altered. */
+struct buf *payload_open(struct os_keys *k, const struct buf *head, struct buf *sealed, const uint8_t key[ENV_KEY_BYTES]);
+
+/* Continues with a message that has waited for a worker. It borrows the buffers. @payload is NULL if it was altered. */
+typedef void payload_resume_fn(void *port, uint64_t conn, struct buf *head, struct buf *payload);
+struct payload_waiter {
+    payload_resume_fn *resume;
+    void *port;
+    uint64_t conn;
+};
+/* If these return true, a worker does the job and the waiter is resumed. They take references of their own. */
+bool payload_seal_later(struct os_keys *k, struct payload_waiter waiter, struct buf *head, struct buf *plain);
+bool payload_open_later(struct os_keys *k, struct payload_waiter waiter, struct buf *head, struct buf *sealed,
+                        const uint8_t key[ENV_KEY_BYTES]);
+void payloads_forget(struct os_keys *k, const void *port); /* Its messages are dropped. */
+void payloads_close(struct os_keys *k);
 
 /* ---- os_tls_link.c ---- */
 
@@ -108,10 +130,14 @@ enum secure_state link_handshake(struct os_link *l, struct os_keys *k, const str
  */
 bool link_encrypt(struct os_link *l, struct os_keys *k, bool server, struct buf **head, struct buf **payload);
 /*
- * Decrypts a FRAME_MESSAGE or FRAME_REFUSED into *@ret_head, which the caller drops, and decrypts @payload in place. After BAD_MESSAGE the
- * link has been freed.
+ * Decrypts a FRAME_MESSAGE or FRAME_REFUSED into *@ret_head, and the key of its payload into @out_key, which the caller wipes. After
+ * BAD_MESSAGE the link has been freed.
  */
-TC_MUST_CHECK int link_decrypt(struct os_link *l, struct os_keys *k, const struct link_head *h, struct buf *payload, struct buf **ret_head);
+TC_MUST_CHECK int link_decrypt_head(struct os_link *l, const struct link_head *h, bool has_payload, struct buf **ret_head,
+                                    uint8_t out_key[ENV_KEY_BYTES]);
+/* The same, including @payload, which may be NULL. The caller drops both results. */
+TC_MUST_CHECK int link_decrypt(struct os_link *l, struct os_keys *k, const struct link_head *h, struct buf *payload, struct buf **ret_head,
+                               struct buf **ret_payload);
 /* Returns the frame that tells a client why its key is refused. */
 struct buf *link_refusal(struct os_link *l, struct os_keys *k, const char *text);
 void link_free(struct os_link *l); /* resets @l, whose own memory belongs to the caller */

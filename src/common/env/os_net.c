@@ -347,6 +347,25 @@ int os_net_send(struct net_port *np, uint64_t peer, struct buf *head, struct buf
     return r;
 }
 
+int os_net_send_admitted(struct net_port *np, struct buf *head, struct buf *payload)
+{
+    struct os_port *p = port_of(np);
+    int r;
+
+    ASSERT(!p->router && !p->closed);
+    os_port_mark_dirty(p);
+    r = dealer_send(p, head, payload);
+    buf_unref(head);
+    buf_unref(payload);
+    return r;
+}
+
+void os_net_reserve(struct net_port *np, int64_t bytes)
+{
+    ASSERT(!port_of(np)->router);
+    atomic_fetch_add(&port_of(np)->windows->bytes, (uint64_t)bytes);
+}
+
 bool os_net_has_room(struct net_port *np, uint64_t peer)
 {
     struct os_port *p = port_of(np);

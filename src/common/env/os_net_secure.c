@@ -22,6 +22,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <sodium.h>
 #include <utlist.h>
 
 #include "common/auth/own_key.h"
@@ -341,9 +342,9 @@ static bool is_text(const struct buf *b)
 static void on_refused(struct secure_port *p, const struct link_head *h)
 {
     char text[RIGHTS_TEXT_MAX];
-    struct buf *b = NULL;
+    struct buf *b = NULL, *none;
 
-    if (link_decrypt(&p->now, p->keys, h, NULL, &b) < 0 || !is_text(b)) {
+    if (link_decrypt(&p->now, p->keys, h, NULL, &b, &none) < 0 || !is_text(b)) {
         buf_unref(b);
         begin_anew(p);
         return;
@@ -357,10 +358,37 @@ static void on_refused(struct secure_port *p, const struct link_head *h)
     try_at(p, p->not_until);
 }
 
+static void on_opened(void *port, uint64_t conn, struct buf *head, struct buf *payload)
+{
+    struct secure_port *p = port;
+
+    if (payload)
+        deliver(p, 0, head, payload);
+    else if (p->now.tls && p->now.conn == conn)
+        begin_anew(p);
+}
+
+static void on_encrypted_answer(struct secure_port *p, const struct link_head *h, struct buf *payload)
+{
+    uint8_t key[ENV_KEY_BYTES];
+    struct buf *head = NULL, *plain = NULL;
+
+    if (link_decrypt_head(&p->now, h, payload != NULL, &head, key) < 0) {
+        begin_anew(p);
+    } else if (!payload) {
+        deliver(p, 0, head, NULL);
+    } else if (!payload_open_later(p->keys, (struct payload_waiter){on_opened, p, h->conn}, head, payload, key)) {
+        plain = payload_open(p->keys, head, payload, key);
+        on_opened(p, h->conn, head, plain);
+    }
+    sodium_memzero(key, sizeof key);
+    buf_unref(head);
+    buf_unref(plain);
+}
+
 static void on_answer(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct buf *payload)
 {
     struct secure_port *p = arg;
-    struct buf *inner;
     struct link_head h;
     bool own;
 
@@ -383,36 +411,52 @@ static void on_answer(void *arg, uint64_t peer TC_UNUSED, struct buf *head, stru
     } else if (h.kind == FRAME_REFUSED && own && !payload) {
         on_refused(p, &h);
     } else if (h.kind == FRAME_MESSAGE && own) {
-        if (link_decrypt(&p->now, p->keys, &h, payload, &inner) < 0) {
-            begin_anew(p);
-            return;
-        }
-        deliver(p, 0, inner, payload);
-        buf_unref(inner);
+        on_encrypted_answer(p, &h, payload);
     }
 }
 
 /* ---- connected ports: sending ---- */
 
-/* Consumes @head and @payload. */
-static int send_now(struct secure_port *p, struct buf *head, struct buf *payload)
+/* Consumes @head and @payload, for which the window has had room. */
+static int send_encrypted(struct secure_port *p, struct buf *head, struct buf *payload)
 {
     int r;
 
-    if (p->plain)
-        return os_net_send(p->raw, 0, head, payload);
-    if (!p->now.tls || !os_net_has_room(p->raw, 0)) { /* An earlier held message may have ended the link. */
-        buf_unref(head);
-        buf_unref(payload);
-        return p->now.tls ? -TC_E_BACKPRESSURE : -TC_E_UNREACHABLE;
-    }
     if (!link_encrypt(&p->now, p->keys, true, &head, &payload))
         return -TC_E_UNREACHABLE;
-    r = os_net_send(p->raw, 0, head, payload);
+    r = os_net_send_admitted(p->raw, head, payload);
     if (r < 0) { /* The link cannot continue on the next connection. */
         link_free(&p->now);
         env_defer(p->base.env, &p->report_reset);
     }
+    return r;
+}
+
+/* If the link has ended meanwhile, the message is lost like those that it had queued. */
+static void on_sealed(void *port, uint64_t conn TC_UNUSED, struct buf *head, struct buf *payload)
+{
+    struct secure_port *p = port;
+
+    os_net_reserve(p->raw, -(int64_t)payload->len);
+    if (p->now.tls)
+        (void)send_encrypted(p, buf_ref(head), buf_ref(payload));
+}
+
+/* Consumes @head and @payload. */
+static int send_now(struct secure_port *p, struct buf *head, struct buf *payload)
+{
+    int r = 0;
+
+    if (p->plain)
+        return os_net_send(p->raw, 0, head, payload);
+    if (!p->now.tls || !os_net_has_room(p->raw, 0)) /* An earlier held message may have ended the link. */
+        r = p->now.tls ? -TC_E_BACKPRESSURE : -TC_E_UNREACHABLE;
+    else if (payload && payload_seal_later(p->keys, (struct payload_waiter){on_sealed, p, p->now.conn}, head, payload))
+        os_net_reserve(p->raw, payload->len);
+    else
+        return send_encrypted(p, head, payload);
+    buf_unref(head);
+    buf_unref(payload);
     return r;
 }
 
@@ -579,7 +623,7 @@ static void on_request(void *arg, uint64_t raw, struct buf *head, struct buf *pa
 {
     struct secure_port *p = arg;
     struct peer *x = peer_get(p, raw, head);
-    struct buf *inner;
+    struct buf *inner, *plain;
     struct link_head h;
 
     x->heard_at = now_of(p);
@@ -591,12 +635,13 @@ static void on_request(void *arg, uint64_t raw, struct buf *head, struct buf *pa
     if ((h.kind == FRAME_HELLO || (h.kind == FRAME_TLS && x->next.tls && h.conn == x->next.conn)) && !payload) {
         on_begin(p, x, &h, os_msg_fd(head));
     } else if (h.kind == FRAME_MESSAGE) {
-        if (!x->now.tls || h.conn != x->now.conn || link_decrypt(&x->now, p->keys, &h, payload, &inner) < 0) {
+        if (!x->now.tls || h.conn != x->now.conn || link_decrypt(&x->now, p->keys, &h, payload, &inner, &plain) < 0) {
             (void)os_net_send(p->raw, raw, link_frame(FRAME_RESET, h.conn, NULL, 0), NULL); /* best effort */
             return;
         }
-        deliver(p, raw | x->number << NUMBER_SHIFT, inner, payload);
+        deliver(p, raw | x->number << NUMBER_SHIFT, inner, plain);
         buf_unref(inner);
+        buf_unref(plain);
     }
 }
 
@@ -797,6 +842,7 @@ void os_secure_close(struct net_port *np)
 
     ASSERT(!p->closed);
     p->closed = true;
+    payloads_forget(p->keys, p);
     env_defer_cancel(np->env, &p->report_reset);
     env_defer_cancel(np->env, &p->moved);
     env_timer_cancel(np->env, &p->timer);

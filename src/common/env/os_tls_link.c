@@ -129,7 +129,7 @@ bool link_encrypt(struct os_link *l, struct os_keys *k, bool server, struct buf 
     struct buf *sealed = NULL, *out;
 
     if (*payload)
-        sealed = server ? os_keys_seal(k, *payload, key) : secure_payload_seal(k->home, *payload, key);
+        sealed = server ? payload_seal(k, *payload, key) : secure_payload_seal(k->home, *payload, key);
     out = secure_seal(l->tls, LINK_PREFIX, slice_of((*head)->data, (*head)->len), *payload ? key : NULL, env_now(&k->env->base));
     sodium_memzero(key, sizeof key);
     *head = buf_unref(*head);
@@ -144,24 +144,37 @@ bool link_encrypt(struct os_link *l, struct os_keys *k, bool server, struct buf 
     return true;
 }
 
-int link_decrypt(struct os_link *l, struct os_keys *k, const struct link_head *h, struct buf *payload, struct buf **ret_head)
+int link_decrypt_head(struct os_link *l, const struct link_head *h, bool has_payload, struct buf **ret_head, uint8_t out_key[ENV_KEY_BYTES])
 {
-    uint8_t key[ENV_KEY_BYTES];
     struct buf *inner = NULL;
     bool keyed = false;
-    int r = secure_open(l->tls, h->in, &inner, &keyed, key);
 
-    if (r == 0 && keyed != (payload != NULL))
-        r = -TC_E_BAD_MESSAGE;
-    if (r == 0 && payload)
-        r = secure_payload_open(k->home, payload, key);
-    sodium_memzero(key, sizeof key);
-    if (r < 0) {
+    if (secure_open(l->tls, h->in, &inner, &keyed, out_key) < 0 || keyed != has_payload) {
         buf_unref(inner);
         link_free(l);
-        return r;
+        return -TC_E_BAD_MESSAGE;
     }
     *ret_head = inner;
+    return 0;
+}
+
+int link_decrypt(struct os_link *l, struct os_keys *k, const struct link_head *h, struct buf *payload, struct buf **ret_head,
+                 struct buf **ret_payload)
+{
+    uint8_t key[ENV_KEY_BYTES];
+    struct buf *inner = NULL, *plain = NULL;
+    int r = link_decrypt_head(l, h, payload != NULL, &inner, key);
+
+    if (r == 0 && payload)
+        plain = payload_open(k, inner, payload, key);
+    sodium_memzero(key, sizeof key);
+    if (r < 0 || (payload && !plain)) {
+        buf_unref(inner);
+        link_free(l);
+        return -TC_E_BAD_MESSAGE;
+    }
+    *ret_head = inner;
+    *ret_payload = plain;
     return 0;
 }
 
