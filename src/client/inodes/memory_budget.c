@@ -24,6 +24,7 @@ struct budget budget_of(uint64_t memory_max)
         .dirty = 15 * percent,
         .kept = 16 * percent,
         .sending = 5 * percent,
+        .ciphertext = 3 * percent,
         .message = MIN(MAX(percent / 2, MIB), 4 * MIB),
     };
 }

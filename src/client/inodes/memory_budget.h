@@ -21,6 +21,7 @@ struct budget {
     uint64_t dirty;   /* written data on the heap, until the last replica has it or the client gives up on that replica */
     uint64_t kept;    /* requests of the kernel and written data in the takeover state */
     uint64_t sending; /* messages to all storage nodes that are not on the wire yet */
+    uint64_t ciphertext; /* of writes that have been sent to some replicas, and wait for the others */
     uint64_t message; /* the payload of one message to a storage node */
 };
 

@@ -163,7 +163,7 @@ struct link { // NOLINT(clang-analyzer-optin.performance.Padding): there is one 
     unsigned n_stores;
     bool read_anywhere;
     const char *zone;     /* as quorum_set_zone() */
-    uint64_t message_max; /* as quorum_limit_messages() */
+    uint64_t message_max, ciphertext_max; /* as quorum_limit_messages() */
     tc_status_fn *ready;
     void *ready_arg;
 

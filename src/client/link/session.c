@@ -499,7 +499,7 @@ void map_take(struct link *l, const struct cluster_map *m)
         ASSERT(e == 0);
         quorum_count(l->quorum, l->calls->counts);
         quorum_set_zone(l->quorum, l->zone);
-        quorum_limit_messages(l->quorum, l->message_max);
+        quorum_limit_messages(l->quorum, l->message_max, l->ciphertext_max);
         quorum_reads_only(l->quorum, session_reads_only(l));
     }
     if (l->quorum && l->map->epoch != before)

@@ -90,7 +90,8 @@ int tc_client_open(struct env *env, const struct tc_client_config *cfg, tc_statu
     c->link = (struct link){.env = env, .client = c, .owner = &link_owner, .calls = &c->calls, .stats = &c->stats,
                             .name = c->name, .root_path = c->root_path, .stores = cfg->stores, .n_stores = cfg->n_stores,
                             .read_anywhere = cfg->read_anywhere, .ready = takeover_session_ready, .ready_arg = c, .map = map_new(),
-                            .keep = cfg->keep, .resume_at = cfg->resume_at, .message_max = c->budget.message, .zone = cfg->zone};
+                            .keep = cfg->keep, .resume_at = cfg->resume_at, .message_max = c->budget.message,
+                            .ciphertext_max = c->budget.ciphertext, .zone = cfg->zone};
     c->ready = ready;
     c->ready_arg = arg;
     c->lock_hooks = &lock_hooks;

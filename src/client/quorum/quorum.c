@@ -60,9 +60,10 @@ void quorum_reads_only(struct quorum *q, bool on)
     q->reads_only = on;
 }
 
-void quorum_limit_messages(struct quorum *q, uint64_t bytes)
+void quorum_limit_messages(struct quorum *q, uint64_t bytes, uint64_t kept_bytes)
 {
     q->message_max = bytes;
+    q->payload_max = kept_bytes;
 }
 
 void quorum_count(struct quorum *q, struct mount_stats *counts)
@@ -607,32 +608,57 @@ struct shared_payload {
     uint32_t n;
 };
 
-static void unref_parent(struct buf *b)
+void qwrite_drop_payload(struct qwrite_op *o)
 {
-    buf_unref(b->arg);
+    if (o->payload)
+        o->op.q->payload_bytes -= o->payload->len;
+    o->payload = buf_unref(o->payload);
+}
+
+/* The payload has its ciphertext attached, so it is kept for a replica whose window is closed, within a limit. */
+static struct buf *single_payload(struct qwrite_op *o, struct buf *known)
+{
+    struct quorum *q = o->op.q;
+    struct buf *b = known ? known : o->payload;
+    bool awaited = false;
+
+    b = b ? buf_ref(b) : buf_view(o->w->data, o->w->data_off, o->w->count * BLOCK_SIZE);
+    for (unsigned i = 0; i < o->op.n_items; i++)
+        awaited = awaited || (o->op.items[i].state == QITEM_QUEUED && o->op.items[i].role != QROLE_RECIPIENT);
+    qwrite_drop_payload(o);
+    if (awaited && q->payload_bytes + b->len <= q->payload_max) {
+        o->payload = buf_ref(b);
+        q->payload_bytes += b->len;
+    }
+    return b;
+}
+
+static struct buf *gathered_payload(struct qwrite **writes, uint32_t n, uint64_t bytes)
+{
+    struct buf *b = buf_new((uint32_t)bytes), *view;
+
+    for (uint32_t i = 0; i < n; i++) {
+        uint32_t len = writes[i]->zero ? 0 : writes[i]->count * BLOCK_SIZE;
+
+        if (len)
+            memcpy(b->data + b->len, writes[i]->data->data + writes[i]->data_off, len);
+        b->len += len;
+    }
+    view = buf_view(b, 0, b->len);
+    buf_unref(b);
+    return view;
 }
 
 static struct buf *payload_of(struct shared_payload *sh, struct qwrite **writes, uint32_t n, uint64_t bytes)
 {
-    struct buf *b;
+    struct buf *known = sh->payload && sh->n == n && memcmp(sh->writes, writes, n * sizeof(*writes)) == 0 ? sh->payload : NULL, *b;
 
     if (bytes == 0)
         return NULL;
-    if (sh->payload && sh->n == n && memcmp(sh->writes, writes, n * sizeof(*writes)) == 0)
-        return buf_ref(sh->payload);
-    if (n == 1) {
-        b = buf_wrap(writes[0]->data->data + writes[0]->data_off, (uint32_t)bytes, unref_parent,
-                     buf_ref(writes[0]->data));
-    } else {
-        b = buf_new((uint32_t)bytes);
-        for (uint32_t i = 0; i < n; i++) {
-            uint32_t len = writes[i]->zero ? 0 : writes[i]->count * BLOCK_SIZE;
-
-            if (len)
-                memcpy(b->data + b->len, writes[i]->data->data + writes[i]->data_off, len);
-            b->len += len;
-        }
-    }
+    if (n == 1)
+        b = single_payload(writes[0]->impl, known);
+    else
+        b = known ? buf_ref(known) : gathered_payload(writes, n, bytes);
     buf_unref(sh->payload);
     sh->payload = buf_ref(b);
     memcpy(sh->writes, writes, n * sizeof(*writes));
@@ -678,7 +704,8 @@ static void send_writes(struct qstore *s, struct write_req *msg, struct shared_p
         struct qwrite *w = ((struct qwrite_op *)it->op)->w;
         uint64_t len = w->zero ? 0 : (uint64_t)w->count * BLOCK_SIZE;
 
-        if (n > 0 && (bytes + len > s->q->message_max || it->role != QROLE_DIRECT))
+        /* A whole chunk travels alone, so that it is neither copied here nor unaligned on the node. */
+        if (n > 0 && (bytes + len > s->q->message_max || it->role != QROLE_DIRECT || len == CHUNK_SIZE || bytes == CHUNK_SIZE))
             break;
         DL_DELETE(s->write_queue, it);
         qwrite_fill((struct qwrite_op *)it->op, it, &items[n]);

@@ -28,8 +28,8 @@ struct quorum_owner {
 int quorum_open(struct env *env, const struct quorum_owner *owner, uint64_t cluster_tag, struct quorum **ret_q);
 /* Answers of stores are timed in @counts, borrowed for the engine's life. */
 void quorum_count(struct quorum *q, struct mount_stats *counts);
-/* Reads and writes are gathered into messages of at most @bytes. */
-void quorum_limit_messages(struct quorum *q, uint64_t bytes);
+/* Reads and writes are gathered into messages of at most @bytes. Up to @kept_bytes stay encrypted for replicas that lag. */
+void quorum_limit_messages(struct quorum *q, uint64_t bytes, uint64_t kept_bytes);
 /* Reads prefer replicas in @zone, which is borrowed for the engine's life. NULL: the zone of the storage nodes on this machine. */
 void quorum_set_zone(struct quorum *q, const char *zone);
 /* For the simulator: writes of any size are relayed (PROTOCOL 4.11). */

@@ -100,6 +100,7 @@ struct qop {
 struct qwrite_op {
     struct qop op;
     struct qwrite *w;
+    struct buf *payload; /* its data as it was last sent, while a replica still waits for it; or NULL */
     bool repair;
     uint64_t pair_epoch, pair_seq;
     bool reported; /* done() ran */
@@ -254,6 +255,7 @@ struct quorum {
     struct env_timer sweep_timer;
     struct wire_arena arena;
     uint64_t message_max;
+    uint64_t payload_bytes, payload_max; /* of qwrite_op.payload */
     uint64_t repair_bytes; /* background repairs stop at two messages' worth */
     unsigned n_repairs;
     bool reads_only, no_direct_reads;
@@ -331,6 +333,7 @@ void relay_fini(struct quorum *q);
 
 /* writes */
 bool qwrite_awaits_replicas(const struct qwrite_op *o);
+void qwrite_drop_payload(struct qwrite_op *o);
 void qwrite_fill(struct qwrite_op *o, struct qitem *it, struct write_item *ret);
 void qwrite_on_result(struct qwrite_op *o, struct qitem *it, const struct write_result *res);
 void qwrite_on_fail(struct qwrite_op *o, struct qitem *it, int status);

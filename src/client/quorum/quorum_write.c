@@ -53,6 +53,7 @@ void qwrite_fill(struct qwrite_op *o, struct qitem *it, struct write_item *ret)
 static void write_free(struct qwrite_op *o)
 {
     relay_end(o);
+    qwrite_drop_payload(o);
     qop_fini(&o->op);
     env_defer_cancel(o->op.q->env, &o->done_task);
     buf_unref(o->w->data);
