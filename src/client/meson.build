@@ -77,6 +77,7 @@ client_sources = files(
   'quorum/quorum_relay.c',
   'quorum/quorum_seek.c',
   'quorum/quorum_write.c',
+  'quorum/reply_sums.c',
   'quorum/request_trace.c',
   'quorum/round_trip.c',
   'takeover/takeover.c',

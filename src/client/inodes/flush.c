@@ -12,7 +12,6 @@
 #include "client/inodes/inodes.h"
 
 #include "common/base/log.h"
-#include "common/base/block_checksum.h"
 #include "common/base/test_rules.h"
 #include "common/env/takeover_memory.h"
 
@@ -355,6 +354,7 @@ static void flight_launch(struct tc_client *c, struct inode *i, struct extent *e
                            .barrier = i->barrier,
                            .data_off = e->off,
                            .sums = f->sums,
+                           .needs_sums = true,
                            .deadline = UINT64_MAX,
                            .done = flight_done,
                            .all_done = flight_all_done};
@@ -362,8 +362,6 @@ static void flight_launch(struct tc_client *c, struct inode *i, struct extent *e
     if (e->buf) {
         f->w.data = TAKE(e->buf);
         f->w.data->len = MAX(f->w.data->len, (uint32_t)(e->off + bytes)); /* own buffers count in blocks */
-        for (uint32_t b = 0; b < e->count; b++)
-            f->sums[b] = block_sum(f->w.data->data + e->off + (size_t)b * BLOCK_SIZE);
     }
     free(e);
     f->stamp = takeover_write_stamp(c);

@@ -86,6 +86,7 @@ void quorum_close(struct quorum *q)
             qread_free((struct qread_op *)op);
     }
     qseek_close(q);
+    reply_sums_close(q);
     relay_fini(q);
     HASH_ITER(hh, q->stores, s, stmp)
     {
@@ -385,9 +386,8 @@ static void store_reached(struct qstore *s, const struct qrequest *last)
     s->reached_id = MAX(s->reached_id, last->id);
 }
 
-static void on_message(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct buf *payload)
+void qstore_on_message(struct qstore *s, struct buf *head, struct buf *payload)
 {
-    struct qstore *s = arg;
     struct quorum *q = s->q;
     struct qrequest *req;
     struct wire_header h;
@@ -435,6 +435,12 @@ static void on_message(void *arg, uint64_t peer TC_UNUSED, struct buf *head, str
     request_free(q, req);
     if (s->write_queue || s->read_queue || q->relay.waiting)
         env_defer(q->env, &q->send_task);
+}
+
+static void on_message(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct buf *payload)
+{
+    if (!reply_sums_later(arg, head, payload))
+        qstore_on_message(arg, head, payload);
 }
 
 /* ---- sending ---- */

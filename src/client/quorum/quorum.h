@@ -66,7 +66,8 @@ struct qwrite {
     uint64_t barrier;
     struct buf *data;   /* count x 4 KiB from data_off; NULL with zero */
     uint32_t data_off;
-    const uint64_t *sums; /* XXH3-64 of each block; borrowed until all_done */
+    uint64_t *sums;       /* XXH3-64 of each block; borrowed until all_done */
+    bool needs_sums;      /* The engine computes them. */
     uint64_t deadline;    /* env_now(); UINT64_MAX: none */
     /* At W durable acknowledgements of current voters, or for good with an error: FENCED, NOSPC, DEADLINE, UNKNOWN_BLOCK. */
     void (*done)(struct qwrite *w, int status);

@@ -11,7 +11,6 @@
  */
 #include "client/quorum/quorum_internal.h"
 
-#include "common/base/block_checksum.h"
 #include "common/base/log.h"
 #include "common/wire/stripes.h"
 
@@ -149,7 +148,7 @@ static bool take_payload(struct qread_op *o, struct buf *payload)
     for (uint32_t b = 0, at = 0; b < o->r->count; b++) {
         if (!d->stubs[b].stub)
             continue;
-        if (block_sum(payload->data + at) != d->stubs[b].sum) {
+        if (reply_block_sum(o->op.q, payload->data + at) != d->stubs[b].sum) {
             LOG_ERR("quorum", "checksum mismatch in a block from a stripe; reading it through a replica",
                     "ino=%llu chunk=%u block=%u store=%llx", (unsigned long long)o->r->ino, o->r->index, o->r->first + b,
                     (unsigned long long)d->item.store);

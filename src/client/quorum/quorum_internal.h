@@ -101,6 +101,8 @@ struct qwrite_op {
     struct qop op;
     struct qwrite *w;
     struct buf *payload; /* its data as it was last sent, while a replica still waits for it; or NULL */
+    struct env_job sum_job;
+    bool summing; /* A worker is computing the checksums, so nothing is sent yet. */
     bool repair;
     uint64_t pair_epoch, pair_seq;
     bool reported; /* done() ran */
@@ -254,6 +256,9 @@ struct quorum {
     struct env_task send_task;
     struct env_timer sweep_timer;
     struct wire_arena arena;
+    struct summed_reply *replies; /* reply_sums.c: those at workers */
+    uint32_t n_replies;
+    const struct summed_reply *summed; /* the one that is being handled, or NULL */
     uint64_t message_max;
     uint64_t payload_bytes, payload_max; /* of qwrite_op.payload */
     uint64_t repair_bytes; /* background repairs stop at two messages' worth */
@@ -281,6 +286,7 @@ struct qstore *quorum_connect(struct quorum *q, uint64_t id); /* NULL: it has no
 bool qstore_silent(const struct qstore *s);                   /* for so long that it only gets probes */
 bool qstore_window_open(const struct qstore *s);
 bool qstore_suspect(const struct qstore *s, uint64_t now);
+void qstore_on_message(struct qstore *s, struct buf *head, struct buf *payload);
 void qstore_on_moved(struct qstore *s); /* Its connection has moved part of a large message. */
 void quorum_stale_map(struct quorum *q);
 void qstore_ping(struct qstore *s, uint64_t now);
@@ -312,6 +318,12 @@ void quorum_time_transit(struct quorum *q, uint64_t sent_at, uint64_t bytes);
 uint64_t quorum_write_transit(const struct quorum *q);
 /* When the timeout of @req began. It does not run while the request may be queued behind others that make progress. */
 uint64_t qrequest_waits_since(const struct qrequest *req);
+
+/* checksums of replies (reply_sums.c) */
+/* If it returns true, a worker computes the checksums of @payload, and the message is given to qstore_on_message() afterwards. */
+bool reply_sums_later(struct qstore *s, struct buf *head, struct buf *payload);
+uint64_t reply_block_sum(const struct quorum *q, const uint8_t *block); /* of a block in the reply that is being handled */
+void reply_sums_close(struct quorum *q);
 
 /* seeks (quorum_seek.c) */
 void qseek_on_result(struct qseek_op *o, uint64_t store, const struct chunk_seek_res *res);

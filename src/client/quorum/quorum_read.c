@@ -14,7 +14,6 @@
 #include "client/quorum/quorum_internal.h"
 
 #include "common/base/log.h"
-#include "common/base/block_checksum.h"
 #include "common/base/test_rules.h"
 
 #define ALONE_NS (300 * NS_PER_MS) /* a clean file's read waits so long for a second voter */
@@ -315,7 +314,7 @@ static void expand_runs(struct qread_op *o, struct qitem *it, const struct read_
                 continue;
             v[b].data = data;
             data += BLOCK_SIZE;
-            if (block_sum(v[b].data) != v[b].sum) {
+            if (reply_block_sum(o->op.q, v[b].data) != v[b].sum) {
                 LOG_ERR("quorum", "checksum mismatch in a block from a storage node; reading another replica",
                         "ino=%llu chunk=%u block=%u store=%llx", (unsigned long long)o->r->ino, o->r->index,
                         o->r->first + b, (unsigned long long)it->store);

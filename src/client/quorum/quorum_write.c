@@ -11,6 +11,7 @@
  */
 #include "client/quorum/quorum_internal.h"
 
+#include "common/base/block_checksum.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 
@@ -52,6 +53,8 @@ void qwrite_fill(struct qwrite_op *o, struct qitem *it, struct write_item *ret)
 
 static void write_free(struct qwrite_op *o)
 {
+    if (o->summing)
+        env_work_cancel(o->op.q->env, &o->sum_job);
     relay_end(o);
     qwrite_drop_payload(o);
     qop_fini(&o->op);
@@ -332,7 +335,7 @@ void qwrite_on_result(struct qwrite_op *o, struct qitem *it, const struct write_
 
 static void write_send(struct qwrite_op *o)
 {
-    unsigned n = o->done_status < 0 || qwrite_awaits_replicas(o) ? 0 : o->op.n_items;
+    unsigned n = o->done_status < 0 || o->summing || qwrite_awaits_replicas(o) ? 0 : o->op.n_items;
 
     for (unsigned i = 0; i < n; i++) {
         struct qitem *it = &o->op.items[i];
@@ -435,14 +438,39 @@ static struct qwrite_op *write_start(struct quorum *q, struct qwrite *w)
     return o;
 }
 
-void quorum_write(struct quorum *q, struct qwrite *w)
+static void sum_run(struct env_job *j)
 {
-    struct qwrite_op *o = write_start(q, w);
+    const struct qwrite *w = container_of(j, struct qwrite_op, sum_job)->w;
 
-    if (!qop_place(&o->op, w->ino, w->index))
+    block_sums(w->data->data + w->data_off, w->count, w->sums);
+}
+
+static void sum_done(struct env_job *j)
+{
+    struct qwrite_op *o = container_of(j, struct qwrite_op, sum_job);
+
+    o->summing = false;
+    if (o->op.blocked || o->done_status < 0)
         return;
     relay_begin(o);
     write_send(o);
+}
+
+void quorum_write(struct quorum *q, struct qwrite *w)
+{
+    struct qwrite_op *o = write_start(q, w);
+    const bool needs_sums = w->needs_sums && !w->zero;
+
+    (void)qop_place(&o->op, w->ino, w->index);
+    o->summing = needs_sums && env_offloads(q->env, (uint64_t)w->count * BLOCK_SIZE);
+    o->sum_job = (struct env_job){.run = sum_run, .done = sum_done};
+    if (o->summing) {
+        env_work_submit(q->env, &o->sum_job);
+        return;
+    }
+    if (needs_sums)
+        sum_run(&o->sum_job);
+    sum_done(&o->sum_job);
 }
 
 static bool acked_by(const struct qwrite_op *o, uint64_t store)

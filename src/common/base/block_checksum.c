@@ -27,6 +27,12 @@ uint64_t block_sum(const void *block)
     return sum(block, BLOCK_SIZE);
 }
 
+void block_sums(const uint8_t *blocks, uint32_t count, uint64_t *out)
+{
+    for (uint32_t b = 0; b < count; b++)
+        out[b] = sum(blocks + ((size_t)b * BLOCK_SIZE), BLOCK_SIZE);
+}
+
 uint64_t bytes_sum(const void *data, size_t len)
 {
     return sum(data, len);

@@ -9,4 +9,5 @@
 #include <stdint.h>
 
 uint64_t block_sum(const void *block); /* @block has BLOCK_SIZE bytes. */
+void block_sums(const uint8_t *blocks, uint32_t count, uint64_t *out);
 uint64_t bytes_sum(const void *data, size_t len);
