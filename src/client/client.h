@@ -346,6 +346,10 @@ struct tc_call *tc_flush(struct tc_client *c, struct tc_file *f, tc_status_fn *f
 /* Last reference gone. */
 void tc_release(struct tc_client *c, struct tc_file *f);
 struct tc_call *tc_read(struct tc_client *c, struct tc_file *f, uint64_t off, size_t len, tc_read_fn *fn, void *arg);
+/* From the callback of a successful read: its data stays valid until it is released. Do that before freeing the client. */
+struct tc_read_data;
+struct tc_read_data *tc_read_keep(struct tc_call *call);
+void tc_read_release(struct tc_client *c, struct tc_read_data *data);
 /* @data: shared (the call takes a reference, keeps it until flushed): [data_off, data_off+len) of it. With
  * TC_OPEN_APPEND, or @append, it goes to the true end of file. A file opened with TC_OPEN_APPEND is taken not to be
  * cached outside through this descriptor: what others have cached there is dropped before the write is seen to be

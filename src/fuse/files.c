@@ -61,8 +61,8 @@ static void cut_read_done(void *arg, bool timed_out TC_UNUSED)
 static void reply_read(void *arg, int status, const struct iovec *iov, int n_iov, size_t len)
 {
     struct fop *op = arg;
+    struct tc_call *call = TAKE(op->call);
 
-    op->call = NULL;
     if (status == 0 && op->overtaken) {
         read_go(op);
         return;
@@ -74,10 +74,12 @@ static void reply_read(void *arg, int status, const struct iovec *iov, int n_iov
         size_update(op->m, op->ino, TC_SIZE_SHRINKS, cut_read_answer, cut_read_done, cut);
         return;
     }
+    op->m->bulk_read = status == 0 ? call : NULL;
     if (status < 0)
         fuse_reply_err(op->req, tc_error_to_errno(status));
     else
         fuse_reply_iov(op->req, iov, n_iov);
+    op->m->bulk_read = NULL;
     last_page_read(op, len);
     fop_end(op);
 }

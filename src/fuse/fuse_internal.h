@@ -140,6 +140,9 @@ struct tc_mount {
     struct size_raise *raises;
     struct direct_reply *checked_replies; /* direct_reply.c: those whose callers are being inspected */
     struct direct_reply *direct_replies;  /* those that are being sent, in order */
+    struct tc_call *bulk_read;            /* bulk_reply.h: the read whose result is being passed to libfuse, or NULL */
+    struct bulk_reply *bulk_replies;
+    unsigned n_bulk_replies;
     struct pinned_pages *pinned;          /* pinned_pages.c; NULL until it is needed */
     struct pin_graces *graces;            /* pin_grace.c; likewise */
     struct page_writeback *write_backs;
@@ -378,6 +381,7 @@ bool read_order_tracks_refills(const struct fuse_inode_io *io);
 void invalidate_inode(void *arg, uint64_t ino, uint64_t off, uint64_t len, void (*done)(void *done_arg),
                       void *done_arg);
 void invalidate_entry(void *arg, uint64_t parent, const char *name, void (*done)(void *done_arg), void *done_arg);
+bool invalidation_is_running(const struct tc_mount *m, uint64_t ino);
 /* Whether a truncation of @ino must fail at once, because an earlier one has blocked an invalidation that is still running. */
 bool invalidation_refuses_truncation(struct tc_mount *m, uint64_t ino);
 /* The same as invalidate_inode(), but @done is not called after invalidations_detach(). This is the client's entry point. */

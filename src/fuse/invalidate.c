@@ -27,6 +27,7 @@
 
 #include "client/mapped_stores.h"
 #include "common/base/log.h"
+#include "fuse/bulk_reply.h"
 #include "fuse/last_page.h"
 #include "fuse/notify_gate.h"
 #include "fuse/pinned_pages.h"
@@ -245,6 +246,14 @@ static void piece_watch(struct env_timer *t)
     p->inval->blocked = true;
 }
 
+bool invalidation_is_running(const struct tc_mount *m, uint64_t ino)
+{
+    const struct fuse_inode_io *io;
+
+    HASH_FIND(hh, m->io, &ino, sizeof(ino), io);
+    return io && io->invals;
+}
+
 /* Between two truncations the kernel may write back only one page, so a caller that repeats its call must not cause a wait each time. */
 bool invalidation_refuses_truncation(struct tc_mount *m, uint64_t ino)
 {
@@ -426,6 +435,7 @@ static struct inval *inval_start(struct tc_mount *m, uint64_t ino, uint64_t off,
 {
     struct inval *v = tc_calloc(1, sizeof(*v));
 
+    bulk_replies_finish(m, ino);
     v->io = io_get(m, ino);
     v->end_task.fn = inval_end;
     v->pages = len > 0;

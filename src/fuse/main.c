@@ -29,6 +29,7 @@
 #include "common/env/takeover_memory.h"
 #include "common/wire/clients.h"
 #include "fuse/accounting.h"
+#include "fuse/bulk_reply.h"
 #include "fuse/server_probe.h"
 #include "fuse/holder.h"
 #include "fuse/host_setup.h"
@@ -211,6 +212,7 @@ static void on_unmounted(struct tc_mount *m)
 static void on_replace(struct tc_mount *m)
 {
     LOG_INFO("fuse", "handing the mount over to a new daemon", "mount=%s", m->mountpoint);
+    bulk_replies_finish(m, 0); /* The kernel may fail a request whose reply is cut off. */
     _exit(DAEMON_REPLACE);
 }
 
@@ -638,6 +640,7 @@ static int run(struct daemon *d)
         .write_origin = write_origin,
         .arg = &d->mount,
     };
+    os_env_set_workers(d->mount.env, d->opt.workers == WORKERS_AUTO ? os_env_usual_workers() : d->opt.workers);
     os_env_set_window(d->mount.env, tc_send_window(&d->client));
     d->client.keep = d->mount.keep;
     d->client.resume_at = d->mount.kept->answered_at + NAMES_OUT_NS;

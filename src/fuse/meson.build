@@ -3,7 +3,7 @@ fuse_sources = files(
   'access.c',
   'accounting.c',
   'server_probe.c',
-  'bucket_versions.c',
+  'bucket_versions.c', 'bulk_reply.c',
   'caller.c',
   'cluster_info.c',
   'confine.c',

@@ -19,6 +19,7 @@
 #include "common/base/log.h"
 #include "common/env/takeover_memory.h"
 #include "fuse/accounting.h"
+#include "fuse/bulk_reply.h"
 #include "fuse/guarded_ops.h"
 #include "fuse/idmap.h"
 #include "fuse/last_page.h"
@@ -551,6 +552,7 @@ void mount_stop(struct tc_mount *m)
     if (!m->se)
         return;
     os_env_remove_fd(m->env, fuse_session_fd(m->se));
+    bulk_replies_finish(m, 0);
     env_timer_cancel(m->env, &m->interrupt_timer);
     env_timer_cancel(m->env, &m->slow_timer);
     env_timer_cancel(m->env, &m->trim_timer);

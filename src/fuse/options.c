@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/input.h"
+#include "common/env/os_env.h"
 
 #define BUSY_POLL_US 300 /* a round trip and a read of a fast disk */
 #define BUSY_POLL_US_MAX 10000
@@ -82,6 +83,17 @@ static int parse_busy_poll(const struct cli *c, const char *value, uint32_t *ret
     return 0;
 }
 
+static int parse_workers(const struct cli *c, const char *value, uint32_t *ret)
+{
+    const bool automatic = strcmp(value, "auto") == 0;
+    const size_t digits = strspn(value, "0123456789");
+
+    if (!automatic && (digits == 0 || value[digits] || strtoul(value, NULL, 10) > OS_ENV_WORKERS_MAX))
+        return cli_usage_error(c, "invalid option workers=%s: expected auto, or a number from 0 to %d", value, OS_ENV_WORKERS_MAX);
+    *ret = automatic ? WORKERS_AUTO : (uint32_t)strtoul(value, NULL, 10);
+    return 0;
+}
+
 static int parse_names(const struct cli *c, const char *value, enum tc_names *ret)
 {
     static const struct {
@@ -154,6 +166,8 @@ static int parse_word(const struct cli *c, const char *word, struct mount_option
         return parse_wait(c, word + 5, &o->wait_ms);
     if (strncmp(word, "busy_poll=", 10) == 0)
         return parse_busy_poll(c, word + 10, &o->busy_poll_us);
+    if (strncmp(word, "workers=", 8) == 0)
+        return parse_workers(c, word + 8, &o->workers);
     if (strncmp(word, "key=", 4) == 0) {
         free(o->key);
         o->key = tc_strdup(word + 4);
@@ -237,7 +251,7 @@ int mount_options_parse(const struct cli *c, const char *text, struct mount_opti
 {
     char *copy = tc_strdup(text ? text : ""), *rest = copy;
     struct mount_options o = {.kernel = tc_strdup(""), .wait_ms = UINT64_MAX, .busy_poll_us = BUSY_POLL_US, .names = TC_NAMES_CLUSTER,
-                              .snapdir = SNAPSHOTS_NAME};
+                              .snapdir = SNAPSHOTS_NAME, .workers = WORKERS_AUTO};
     int status = 0;
 
     while (*rest && status == 0) {

@@ -8,6 +8,8 @@
 #include "common/config/cli.h"
 #include "common/config/config.h"
 
+#define WORKERS_AUTO UINT32_MAX
+
 enum idmap_option { IDMAP_AUTO, IDMAP_ON, IDMAP_OFF };
 
 struct mount_options {
@@ -27,6 +29,7 @@ struct mount_options {
     bool no_atime;    /* noatime came after any atime */
     bool sloppy;      /* unknown options are no errors */
     uint32_t busy_poll_us; /* 0: never */
+    uint32_t workers;      /* or WORKERS_AUTO */
 };
 
 /* 0, or the exit status after one line on stderr. */

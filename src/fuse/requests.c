@@ -11,6 +11,7 @@
 
 #include "common/env/takeover_memory.h"
 #include "fuse/accounting.h"
+#include "fuse/bulk_reply.h"
 #include "fuse/direct_reply.h"
 #include "fuse/mount_record.h"
 #include "fuse/pinned_pages.h"
@@ -244,7 +245,7 @@ ssize_t request_answer(struct tc_mount *m, int fd, const struct iovec *iov, int 
     }
     if (out->unique)
         m->kept->answered_at = env_now(m->env);
-    if (t && direct_reply_start(m, t, iov, count))
+    if (t && (direct_reply_start(m, t, iov, count) || bulk_reply_start(m, t, iov, count)))
         return (ssize_t)out->len;
     n = writev(fd, iov, count);
     err = errno;

@@ -559,3 +559,30 @@ struct tc_call *tc_read_end(struct tc_client *c, struct tc_file *f, size_t unit,
     r->ret_attr = ret_attr;
     return call_start(&r->call);
 }
+
+struct tc_read_data {
+    struct buf *copy;
+    unsigned n;
+    struct fetch *part[];
+};
+
+struct tc_read_data *tc_read_keep(struct tc_call *call)
+{
+    struct read_call *r = container_of(call, struct read_call, call);
+    struct tc_read_data *data = tc_malloc(sizeof(*data) + (r->n * sizeof(struct fetch *)));
+
+    ASSERT(call->kind == &read_kind && call->finished);
+    data->copy = TAKE(r->copy);
+    for (data->n = 0; data->n < r->n; data->n++)
+        data->part[data->n] = r->part[data->n];
+    r->n = 0;
+    return data;
+}
+
+void tc_read_release(struct tc_client *c, struct tc_read_data *data)
+{
+    for (unsigned n = 0; n < data->n; n++)
+        fetch_unref(c, data->part[n]);
+    buf_unref(data->copy);
+    free(data);
+}
