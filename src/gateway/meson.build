@@ -158,6 +158,7 @@ gateway_lib = static_library('tc_gateway', web_files, files(
   'upload/tus_serve.c',
   'upload/upload.c',
   'web.c',
-), override_options: cold_code, dependencies: [pathfs_dep, admin_dep, users_dep, microhttpd_dep, gnutls_dep, zlib_dep, jansson_dep, expat_dep])
-gateway_dep = declare_dependency(link_with: gateway_lib, dependencies: [pathfs_dep, admin_dep, users_dep, microhttpd_dep, gnutls_dep, zlib_dep, jansson_dep,
-  expat_dep])
+), override_options: cold_code, dependencies: [pathfs_dep, admin_dep, users_dep, microhttpd_dep, gnutls_dep, zlib_dep, isal_dep,
+  jansson_dep, expat_dep])
+gateway_dep = declare_dependency(link_with: gateway_lib, dependencies: [pathfs_dep, admin_dep, users_dep, microhttpd_dep, gnutls_dep,
+  zlib_dep, isal_dep, jansson_dep, expat_dep])

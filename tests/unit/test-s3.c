@@ -7,6 +7,23 @@
 #include "gateway/s3/objects/record.h"
 #include "gateway/s3/protocol/crc.h"
 
+/* Long data takes other paths through ISA-L than single bytes do. */
+START_TEST(long_crcs)
+{
+    static uint8_t data[5003];
+
+    for (size_t i = 0; i < sizeof data; i++)
+        data[i] = (uint8_t)(i * i >> 3);
+    for (enum s3_crc kind = S3_CRC_32; kind <= S3_CRC_64_NVME; kind++) {
+        uint64_t crc = s3_crc_add(kind, 0, data, 1);
+
+        for (size_t i = 1; i < sizeof data; i++)
+            crc = s3_crc_add(kind, crc, data + i, 1);
+        ck_assert_uint_eq(s3_crc_add(kind, s3_crc_add(kind, 0, data, 1), data + 1, sizeof data - 1), crc);
+    }
+}
+END_TEST
+
 START_TEST(crcs)
 {
     static const uint64_t check[] = {[S3_CRC_32] = 0xcbf43926, [S3_CRC_32C] = 0xe3069283, [S3_CRC_64_NVME] = 0xae8b14860a799888};
@@ -133,6 +150,7 @@ int main(void)
     int failed;
 
     tcase_add_test(t, crcs);
+    tcase_add_test(t, long_crcs);
     tcase_add_test(t, stale_records);
     tcase_add_test(t, layouts);
     suite_add_tcase(s, t);
