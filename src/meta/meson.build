@@ -29,6 +29,7 @@ meta_fsm_sources = files(
   'fsm/fsm_pg_rows.c',
   'fsm/fsm_queues.c',
   'fsm/fsm_read.c',
+  'fsm/fsm_extras.c',
   'fsm/fsm_replay.c',
   'fsm/fsm_replication.c',
   'fsm/fsm_risk.c',

@@ -2,6 +2,7 @@
 namespace_lib = static_library('tc_namespace', files(
   'acl.c',
   'barrier.c',
+  'extras.c',
   'history.c',
   'lineage.c',
   'locks.c',

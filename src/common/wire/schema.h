@@ -273,7 +273,8 @@ enum data_state { DATA_CLEAN = 0, DATA_SETTLED = 1, DATA_UNCLEAN = 2, DATA_UNSIZ
     F(u64, absent_from, 32, false) /* It was deleted or noncurrent between these two times, and then restored; LEVEL_POSIX */ \
     F(u64, absent_to, 33, false)                                                               \
     F(u64, entered, 34, false)     /* when a file came into its bucket without a row, or such a file left a directory (20.6) */ \
-    F(u64, lost_from, 35, false)   /* of a directory: since when the files that have left it may have been in it */
+    F(u64, lost_from, 35, false)   /* of a directory: since when the files that have left it may have been in it */ \
+    F(bin, extras, 36, false)      /* its small extended attributes and its target (namespace/extras.h); only the leader adds them */
 WIRE_DECLARE(attr, ATTR)
 
 /* Of a file, these describe its lock. Of a directory, the first two give the mode of its default retention (PROTOCOL 21). */

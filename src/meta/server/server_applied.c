@@ -10,6 +10,8 @@
 
 #include <sys/stat.h>
 
+#include "common/base/work.h"
+#include "meta/fsm/fsm_extras.h"
 #include "meta/sharing/server_lock_queue.h"
 #include "meta/sharing/server_resend.h"
 
@@ -50,6 +52,7 @@ static struct buf *commit_patched(struct meta_server *s, const struct meta_op *o
                                   struct slice body)
 {
     const struct commit_req *req = op->msg;
+    const struct work_budget budget = work_budget();
     struct commit_res m;
 
     if (wire_decode(body, &commit_res_schema, &s->arena, &m) < 0)
@@ -62,6 +65,8 @@ static struct buf *commit_patched(struct meta_server *s, const struct meta_op *o
             c->has_grant = grant_of_x(s, x, c->ino, &c->grant);
         if (c->has_grant)
             grant_patch(s, op, x, &c->grant);
+        if (work_left(&budget))
+            (void)fsm_add_extras(s->fsm, &s->arena, &c->attr);
     }
     return wire_encode(&commit_res_schema, &m);
 }
@@ -102,7 +107,7 @@ static struct buf *reply_patched(struct meta_server *s, const struct meta_op *op
     if (op->type == MSG_LEASE_GET_X && ((const struct lease_get_req *)op->msg)->has_turn)
         dir_turn_granted(s, op->msg, &m);
     m.alone = m.has_replaced && is_alone(s, op, x, &m.replaced);
-    if (!m.has_grant && !m.has_dir_grant && !m.alone)
+    if (!fsm_add_entry_extras(s->fsm, &s->arena, &m) && !m.has_grant && !m.has_dir_grant && !m.alone)
         return NULL;
     return wire_encode(&entry_res_schema, &m);
 }

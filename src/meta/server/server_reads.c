@@ -11,6 +11,7 @@
 #include "meta/class/migration.h"
 #include "meta/server/server_internal.h"
 #include "meta/class/class.h"
+#include "meta/fsm/fsm_extras.h"
 #include "meta/nodes/server_salvage.h"
 
 #include "common/base/test_rules.h"
@@ -173,6 +174,7 @@ static void lookup(struct meta_server *s, struct request *q, struct meta_session
         res.has_grant = grant_fill(s, x, res.attr.ino, lease_worthwhile(s, res.attr.ino, req->want), q->id, NULL, &res.grant);
     res.has_dir_grant = grant_fill(s, x, req->parent, dir_usage_read(s, req->parent, req->want_dir), q->id, NULL, &res.dir_grant);
     res.sole = res.has_attr && is_sole(s, x, req->parent, res.attr.ino);
+    (void)fsm_add_entry_extras(s->fsm, &s->arena, &res);
     read_done(s, q, 0, &entry_res_schema, &res);
 }
 
@@ -205,6 +207,7 @@ static void getattr(struct meta_server *s, struct request *q, struct meta_sessio
     res.replica_time = server_time(s);
     want = q->type == MSG_LEASE_GET_READ ? req->want : lease_worthwhile(s, req->ino, req->want);
     res.has_grant = !closed && grant_fill(s, x, req->ino, want, q->id, NULL, &res.grant);
+    (void)fsm_add_extras(s->fsm, &s->arena, &res.attr);
     read_done(s, q, 0, &entry_res_schema, &res);
 }
 
@@ -286,6 +289,7 @@ static void readdir_run(struct meta_server *s, struct request *q, struct meta_se
         }
         return;
     }
+    fsm_add_listing_extras(s->fsm, &s->arena, &res, READDIR_BYTES_MAX);
     if (req->plus && req->want)
         readdir_grants(s, q, x, &res);
     readdir_sole(s, x, &res);
