@@ -9,6 +9,8 @@
 enum { USER = 2001, PENDING = 1 };
 
 static const struct guard user = {.uid = USER, .gid = USER};
+static const uint32_t shared_acl[] = {2, ACL_USER_OBJ | 6 << 16, ~0u, ACL_GROUP_OBJ | 4 << 16, ~0u, ACL_GROUP | 4 << 16, 7,
+                                      ACL_MASK | 4 << 16, ~0u, ACL_OTHER, ~0u};
 
 static void on_status(void *arg, int status)
 {
@@ -59,7 +61,7 @@ static void take_foreign(struct actor *a)
     ck_assert_int_eq(chmod_as(a, own, 02755, (struct guard){.uid = USER, .gid = USER + 1}), -TC_E_CHANGED);
     ck_assert_int_eq(RESULT(tc_rename_as, open, "dir", tmp, "dir", 0, USER, &user, on_status), -TC_E_CHANGED);
     ck_assert_int_eq(RESULT(tc_rename_as, tmp, "own", open, "dir", RENAME_EXCHANGE, USER, &user, on_status), -TC_E_CHANGED);
-    ck_assert_int_eq(RESULT(tc_setxattr, foreign, "user.a", "b", 1, 0, on_status), 0);
+    ck_assert_int_eq(RESULT(tc_setxattr, foreign, ACL_ACCESS, shared_acl, sizeof(shared_acl), 0, on_status), 0);
     ck_assert_int_eq(RESULT(tc_change_xattr, foreign, ACL_ACCESS, NULL, 0, 0, &user, on_status), -TC_E_CHANGED);
 
     ck_assert_int_eq(chmod_as(a, own, 02755, user), 0);

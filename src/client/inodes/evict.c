@@ -29,7 +29,7 @@
 
 static uint64_t table_bytes(const struct tc_client *c)
 {
-    return c->n_inodes * INODE_COST + c->n_x * X_COST + (uint64_t)c->n_dirs * DIR_COST;
+    return c->n_inodes * INODE_COST + c->n_x * X_COST + (uint64_t)c->n_dirs * DIR_COST + c->extras_bytes;
 }
 
 /* Eviction begins a little below the share, so that callers seldom have to wait for it. */

@@ -9,6 +9,7 @@
 
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
+#include "namespace/extras.h"
 
 static void inode_check_dead(struct tc_client *c, struct inode *i);
 
@@ -49,6 +50,8 @@ void inode_free(struct tc_client *c, struct inode *i)
     free(i->dir);
     free(i->attr.horizons.items);
     free(i->attr.bases.items);
+    c->extras_bytes -= i->attr.extras.n;
+    free((void *)i->attr.extras.p);
     if (c->walk.next == i)
         c->walk.next = i->hh.next;
     HASH_DELETE(hh, c->inodes, i);
@@ -148,8 +151,13 @@ void inodes_fini(struct tc_client *c)
     env_defer_cancel(c->env, &c->evict.task);
 }
 
-static void attr_copy(struct attr *to, const struct attr *from)
+/* @from may point to what @to owns. A reply that lacks the extras, such as a repeated one, leaves those of the same state. */
+static void attr_copy(struct tc_client *c, struct attr *to, const struct attr *from)
 {
+    const bool same = !from->extras.n && from->change == to->change && from->change > 1 && !(from->change & CHANGE_LOCAL) &&
+                      from->below == to->below;
+    const struct wire_bin source = same ? to->extras : from->extras;
+    struct wire_bin extras = {};
     struct base *bases = bases_copy(from);
     struct horizon *h = NULL;
 
@@ -157,9 +165,14 @@ static void attr_copy(struct attr *to, const struct attr *from)
         h = tc_malloc(from->horizons.n * sizeof(*h));
         memcpy(h, from->horizons.items, from->horizons.n * sizeof(*h));
     }
+    if (source.n && source.n <= EXTRAS_MAX)
+        extras = (struct wire_bin){memcpy(tc_malloc(source.n), source.p, source.n), source.n};
+    c->extras_bytes += (uint64_t)extras.n - to->extras.n;
+    free((void *)to->extras.p);
     free(to->horizons.items);
     free(to->bases.items);
     *to = *from;
+    to->extras = extras;
     to->horizons.items = h;
     to->bases.items = bases;
 }
@@ -186,7 +199,7 @@ void inode_take_attr(struct tc_client *c, struct inode *i, const struct attr *a,
     if (i->attr_known && a->parent != i->attr.parent)
         dir_moved(i);
     rollback_note_attr(i, a);
-    attr_copy(&i->attr, a);
+    attr_copy(c, &i->attr, a);
     i->alone = i->alone && a->nlink == 0;
     i->attr_known = true;
     if (cacheable)
@@ -237,6 +250,7 @@ void inode_attr(const struct inode *i, struct attr *ret)
     ret->horizons.n = 0;
     ret->bases.items = NULL;
     ret->bases.n = 0;
+    ret->extras = (struct wire_bin){};
     if (i->saved) {
         ret->size = i->saved->x.rec->size;
         attr_set_mtime(i, i->saved->x.rec, ret);

@@ -276,7 +276,7 @@ struct inode {
     bool alone; /* it has no name, and nobody else has it */
     bool view_reused;       /* it is open, but its snapshot was deleted and a newer one has taken over the inode number */
 
-    /* attributes: the newest seen; attr.horizons.items and attr.bases.items are owned */
+    /* attributes: the newest seen; attr.horizons.items, attr.bases.items and attr.extras are owned */
     struct attr attr;
     bool attr_known;
     bool attr_cached;    /* as good as the lease */
@@ -479,6 +479,7 @@ struct tc_client {
     /* inodes.c */
     struct inode *inodes, *lru;
     unsigned n_inodes, n_dirs, n_x;
+    uint64_t extras_bytes;
     struct grant_id refused[2]; /* of inodes that were forgotten, as theirs */
     uint64_t own_count;         /* the highest of those inodes */
 

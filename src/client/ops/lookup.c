@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The operations that read a single inode: lookup, getattr and readlink. Lookups and attributes are answered from the cache while a lease
- * covers them, and otherwise by the leader, whose reply fills the cache. Readlink always asks the leader. tc_refer() is a getattr that also
- * takes a reference, and a lookup that finds nothing may resolve to the hidden snapshot directory (snapshot.c).
+ * The operations that read a single inode: lookup, getattr and readlink. They are answered from the cache while a lease covers it, and
+ * otherwise by the leader. tc_refer() is a getattr that also takes a reference, and a lookup that finds nothing may resolve to the hidden
+ * snapshot directory (snapshot.c).
  *
  * A lookup may wait for a batched lookup (batch_lookup.c) instead of asking. A getattr may wait until the kernel's size is updated
  * (kernel_size.h) or its dentries are revoked (dentry_revocation.h). While no server answers, the root's last known attributes are
@@ -16,6 +16,7 @@
 #include "client/prefetch/prefetch.h"
 #include "client/writeback/writeback.h"
 #include "client/writeback/delegation_turns.h"
+#include "namespace/extras.h"
 
 #include <sys/stat.h>
 
@@ -332,7 +333,8 @@ static void readlink_tick(struct tc_call *call)
 {
     struct readlink_req req = {.ino = call->ino->ino};
 
-    bytes_call_ask(call, MSG_READLINK, readlink_req, &req);
+    if (!bytes_call_cached(call, EXTRAS_TARGET))
+        bytes_call_ask(call, MSG_READLINK, readlink_req, &req);
 }
 
 static const struct call_kind readlink_kind = {

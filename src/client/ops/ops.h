@@ -51,6 +51,10 @@ struct bytes_call {
     struct buf *bytes; /* the result; NULL: empty */
 };
 
+/* Finishes the call and returns true if the cached extras of its inode (namespace/extras.h) tell the value of @name, or its absence. */
+bool bytes_call_cached(struct tc_call *call, const char *name);
+/* Whether the attributes that are known of @i allow that it has file capabilities. */
+bool may_have_capabilities(const struct inode *i);
 /* Sends the request, whose reply finishes the call. */
 #define bytes_call_ask(call, type, req_type, req) bytes_call_send(call, type, &req_type##_schema, req, sizeof(struct req_type))
 void bytes_call_send(struct tc_call *call, uint16_t type, const struct wire_schema *req_schema, const void *req, size_t size);

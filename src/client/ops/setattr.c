@@ -12,6 +12,8 @@
 
 #include "common/base/test_rules.h"
 #include "namespace/acl.h"
+#include "namespace/extras.h"
+#include "namespace/lineage.h"
 #include "namespace/rules.h"
 
 #include <sys/stat.h>
@@ -225,16 +227,21 @@ static void caps_found(struct rpc *r, int status, const void *res TC_UNUSED)
     caps_end(caps, status);
 }
 
+bool may_have_capabilities(const struct inode *i)
+{
+    return i->attr.xattrs && !(i->attr_cached && extras_find(&i->attr, CAPABILITY, NULL) == EXTRA_ABSENT);
+}
+
 /*
  * Whoever changes a file's bytes, its capabilities go. The kernel leaves that to us without a word (suid and sgid are
- * asked for), and of the attributes that there are only the number is known here: so they are looked for.
+ * asked for), so they are looked for unless the cached attributes rule them out.
  */
 bool caps_drop(struct tc_call *call, struct caps_check *caps)
 {
     struct inode *i = call->ino;
     struct getxattr_req req = {.ino = i->ino, .name = wire_str_of(CAPABILITY)};
 
-    if (caps->seen || i->attr.xattrs == 0 || i->caps_change == i->attr.change)
+    if (caps->seen || !may_have_capabilities(i) || i->caps_change == i->attr.change)
         return false;
     call->busy = true;
     caps->call = call;
@@ -453,6 +460,27 @@ void bytes_call_fini(struct tc_call *call)
     call_unpin(call);
 }
 
+static enum extra_state cached_extra(struct tc_call *call, const char *name, struct wire_bin *ret_value)
+{
+    struct inode *i = call->ino;
+
+    if (!i->attr_cached || !lease_s_ok(call->c, i) || (i->attr.xattrs && strcmp(name, LINEAGE_XATTR) == 0))
+        return EXTRA_UNKNOWN;
+    return extras_find(&i->attr, name, ret_value);
+}
+
+bool bytes_call_cached(struct tc_call *call, const char *name)
+{
+    struct wire_bin value;
+    const enum extra_state state = cached_extra(call, name, &value);
+
+    if (state == EXTRA_PRESENT)
+        container_of(call, struct bytes_call, call)->bytes = buf_copy(value.p, value.n);
+    if (state != EXTRA_UNKNOWN)
+        call_finish(call, state == EXTRA_PRESENT ? 0 : -TC_E_NODATA);
+    return state != EXTRA_UNKNOWN;
+}
+
 static void getxattr_tick(struct tc_call *call)
 {
     struct inode *i = call->ino;
@@ -463,9 +491,7 @@ static void getxattr_tick(struct tc_call *call)
     if (call->c->cfg.invalidate_inode && i->opens > 0 && (strcmp(name, ACL_ACCESS) == 0 || strcmp(name, ACL_DEFAULT) == 0) &&
         lease_need_s(call, i))
         return;
-    if (i->attr_cached && i->attr.xattrs == 0 && lease_s_ok(call->c, i))
-        call_finish(call, -TC_E_NODATA);
-    else
+    if (!*name || !bytes_call_cached(call, name))
         bytes_call_ask(call, MSG_GETXATTR, getxattr_req, &req);
 }
 
@@ -489,11 +515,15 @@ static void listxattr_tick(struct tc_call *call)
 {
     struct inode *i = call->ino;
     struct listxattr_req req = {.ino = i->ino};
+    char names[EXTRAS_MAX];
+    const int len = i->attr_cached && lease_s_ok(call->c, i) ? extras_list(&i->attr, names) : -TC_E_NODATA;
 
-    if (i->attr_cached && i->attr.xattrs == 0 && lease_s_ok(call->c, i))
-        call_finish(call, 0);
-    else
+    if (len < 0) {
         bytes_call_ask(call, MSG_LISTXATTR, listxattr_req, &req);
+        return;
+    }
+    container_of(call, struct bytes_call, call)->bytes = len ? buf_copy(names, (uint32_t)len) : NULL;
+    call_finish(call, 0);
 }
 
 static const struct call_kind listxattr_kind = {
@@ -550,7 +580,7 @@ static bool is_chmod(struct tc_client *c, const struct inode *i, const struct se
     bool equal = false;
 
     if (!writeback_ready(c) || req->flags || req->name.n != acl.n || memcmp(req->name.p, acl.p, acl.n) != 0 || acl_check(req->value) < 0 ||
-        !i->attr_cached || i->attr.xattrs || S_ISLNK(i->attr.mode))
+        !i->attr_cached || extras_find(&i->attr, ACL_ACCESS, NULL) != EXTRA_ABSENT || S_ISLNK(i->attr.mode))
         return false;
     *ret = (struct setattr_req){.ino = i->ino, .mask = SET_MODE, .mode = ns_mode_with_acl(req, i->attr.mode, &equal) & 07777,
                                 .has_guard = req->has_guard, .guard = req->guard};
@@ -586,7 +616,7 @@ static void removexattr_tick(struct tc_call *call)
 
     if (lost_lock_refuses(call))
         return;
-    if (i->attr_cached && i->attr.xattrs == 0 && lease_s_ok(call->c, call->ino)) { /* `cp -a` asks it of each directory */
+    if (cached_extra(call, x->name, NULL) == EXTRA_ABSENT) { /* `cp -a` asks it of each directory */
         call_finish(call, -TC_E_NODATA);
         return;
     }

@@ -80,7 +80,7 @@ bool write_kill_priv(struct writer *w)
     if (w->kill_sgid && (i->attr.mode & S_ISGID)) {
         req.mask |= SET_MODE;
         req.mode = i->attr.mode & 07777 & ~(uint32_t)(S_ISUID | S_ISGID);
-    } else if (!(bits || i->attr.xattrs) || i->killed_change == i->attr.change) {
+    } else if (!(bits || may_have_capabilities(i)) || i->killed_change == i->attr.change) {
         return false;
     }
     if (w->killed)

@@ -111,6 +111,7 @@ void writeback_record_result(struct tc_client *c, uint16_t type, const struct at
     k.attr.horizons.n = 0;
     k.attr.bases.items = NULL;
     k.attr.bases.n = 0;
+    k.attr.extras = (struct wire_bin){};
     r = kept_new(c, sizeof(k), RECORD_OP_RESULT, &k);
     if (r)
         change_track(c->writeback, r);
@@ -128,6 +129,7 @@ bool writeback_replay_result(struct tc_client *c, uint16_t type, struct entry_re
         *ret = (struct entry_res){.has_attr = k->has_attr, .attr = k->attr, .existed = true};
         ret->attr.change = MIN(ret->attr.change, 1u); /* Any attributes from the leader must replace these. */
         ret->attr.bases.n = 0;                        /* A release without clones stored something else at this offset. */
+        ret->attr.extras = (struct wire_bin){};       /* The record of an earlier release ends before them. */
         k->told = true;
         return true;
     }
