@@ -7,7 +7,7 @@
  * from the rules that the state machine uses (namespace/rules.h), and applies the plan, a list of changes, to copies of the cached
  * attributes. Those form the reply that the leader would have sent, which reaches the cache like any other, and the request goes into the
  * write-back log (writeback.h). Whatever cannot be decided locally goes to the leader, such as a truncate, a conditional operation, a move
- * between quotas or of a directory to another parent, and a create in a directory that may have a default ACL.
+ * between quotas or of a directory to another parent, and a create in a directory whose default ACL is not cached.
  *
  * While a request to change an inode or a directory's entries is in flight to the leader, that inode is not changed locally (inode.asked).
  *
@@ -20,6 +20,8 @@
 #include "client/writeback/writeback_internal.h"
 #include "client/writeback/delegation_turns.h"
 #include "common/base/test_rules.h"
+#include "namespace/acl.h"
+#include "namespace/extras.h"
 #include "namespace/guard.h"
 #include "namespace/ops.h"
 #include "namespace/rules.h"
@@ -40,6 +42,8 @@ struct local_op {
     uint64_t change; /* the change number of all inodes that the operation modifies */
     uint64_t touched[WRITEBACK_TOUCHED];
     unsigned n_touched;
+    struct extras_builder *extras; /* of NS_INODE after the operation */
+    bool changes_extras;
 };
 
 /* ---- what may be changed locally ---- */
@@ -137,6 +141,8 @@ static bool plan_apply(struct local_op *h)
     res->has_dir = reply_attr(h, NS_DIR, &res->dir);
     res->has_dir2 = reply_attr(h, NS_DIR2, &res->dir2);
     res->has_attr = reply_attr(h, NS_INODE, &res->attr);
+    if (h->changes_extras)
+        res->attr.extras = extras_built(h->extras);
     if (named_in) /* It reports the losses of the inode, even after the delegation has ended. */
         res->attr.parent = S_ISDIR(res->attr.mode) || res->attr.nlink == 1 ? named_in->ino : 0;
     if (names && h->c->link.level >= LEVEL_BOUNDED) /* as dentry_add() will */
@@ -153,6 +159,7 @@ static int local_make(struct local_op *h, struct make_req *req)
 {
     struct tc_client *c = h->c;
     struct inode *d = inode_find(c, req->parent);
+    struct wire_bin acl = {};
     uint64_t there;
     int r = dir_ours(h, d) ? new_inode_check(req) : ASK_LEADER;
 
@@ -160,9 +167,9 @@ static int local_make(struct local_op *h, struct make_req *req)
         return r;
     if (!dir_find(c, d, req->name.p, &there))
         return ASK_LEADER;
-    if (!there && d->attr.xattrs && !S_ISLNK(req->mode)) /* there may be a default ACL */
+    if (!there && !S_ISLNK(req->mode) && (extras_find(&d->attr, ACL_DEFAULT, &acl) == EXTRA_UNKNOWN || (acl.n && acl_check(acl) < 0)))
         return ASK_LEADER;
-    r = ns_create(req, operand(h, NS_DIR, d), there, false, &h->plan);
+    r = ns_create(req, operand(h, NS_DIR, d), there, acl.n > 0, &h->plan);
     if (r < 0)
         return r == -TC_E_MLINK ? ASK_LEADER : r; /* The feature level may have been raised. */
     h->ino = there ? 0 : writeback_alloc_ino(c);
@@ -170,7 +177,10 @@ static int local_make(struct local_op *h, struct make_req *req)
         return ASK_LEADER;
     h->ino = h->copies[NS_INODE].ino = h->touched[h->n_touched++] = ino_made_in(h->ino, d->ino);
     h->attrs[NS_INODE] = &h->copies[NS_INODE];
-    h->res.attr = (struct attr){.data_state = DATA_CLEAN};
+    h->res.attr = (struct attr){.data_state = DATA_CLEAN, .xattrs = acl.n ? extras_inherit(h->extras, acl, &h->plan.attrs.mode) : 0};
+    if (S_ISLNK(req->mode))
+        extras_add(h->extras, wire_str_of(EXTRAS_TARGET), (struct wire_bin){(const uint8_t *)req->target.p, req->target.n});
+    h->changes_extras = true;
     if (S_ISREG(req->mode) || S_ISDIR(req->mode)) { /* The grant ID is the highest possible until the create is applied. */
         req->want = LEASE_X;
         req->reach = d->credit_reach;
@@ -276,12 +286,15 @@ static int local_setattr(struct local_op *h, const struct setattr_req *req)
 {
     struct inode *i = inode_find(h->c, req->ino);
 
-    if ((req->mask & SET_SIZE) || !attr_ours(h, i) || (ns_setattr_kills_priv(req) && i->attr.xattrs)) /* capabilities may go */
+    if ((req->mask & SET_SIZE) || !attr_ours(h, i) || (ns_setattr_kills_priv(req) && may_have_capabilities(i)))
         return ASK_LEADER;
     if (ns_setattr(req, operand(h, NS_INODE, i), &h->plan) < 0) /* the leader reports the error */
         return ASK_LEADER;
     if (req->has_guard && !guard_covers_inode(&req->guard, h->attrs[NS_INODE], req))
         return -TC_E_CHANGED;
+    h->changes_extras = req->mask & SET_MODE;
+    if (h->changes_extras)
+        extras_chmod(h->extras, &i->attr, h->plan.attrs.mode);
     if (restricts_access(&i->attr, req))
         restriction_logged(h->c, i, h->change & ~CHANGE_LOCAL);
     if (i->own)
@@ -441,9 +454,12 @@ void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema 
 {
     struct rpc r = {.c = c, .link = &c->link, .type = type, .mutation = true, .local = true, .arg = arg, .session = c->link.session,
                     .incarnation = c->link.incarnation};
-    struct local_op h = {.c = c};
+    struct extras_builder extras;
+    struct local_op h = {.c = c, .extras = &extras};
     int status;
 
+    extras.n = 0;
+    extras.overflowed = false;
     if (writeback_replay_result(c, type, &h.res)) {
         r.local = false;
         done(&r, 0, &h.res);
