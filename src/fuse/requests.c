@@ -103,7 +103,7 @@ static struct request *incoming(struct tc_mount *m)
         *q = (struct request){0};
         memset(q->raw, 0, sizeof(struct fuse_in_header));
         /* A page fault inside read() fails once the daemon is being killed, and the kernel then ends the request with EIO. */
-        takeover_mem_populate(m->keep, q->raw, FUSE_BUF_SIZE);
+        takeover_mem_populate(m->keep, q);
         takeover_mem_add_kind(q, RECORD_REQUEST);
     }
     takeover_mem_renew(m->keep, q); /* A large request stays in this record, and the next daemon must handle it after the earlier ones. */

@@ -73,6 +73,7 @@ struct takeover_mem {
         uint32_t least;        /* the fewest warm slots since the last takeover_mem_trim() */
         uint64_t ahead;        /* the offset up to which pages have been requested in advance */
     } classes[CLASSES];
+    bool populated[(UINT64_C(1) << CLASS_SHIFT_MAX) >> 20]; /* for each slot of the largest size, whether all its pages are mapped */
 };
 
 static uint64_t mapping_bytes(unsigned class_shift)
@@ -124,10 +125,19 @@ static void advise(const struct takeover_mem *k, const void *from, uint64_t len,
         (void)madvise(k->base + start, end - start, advice);
 }
 
-void takeover_mem_populate(const struct takeover_mem *k, void *from, uint64_t len)
+void takeover_mem_populate(struct takeover_mem *k, void *record)
 {
-    ((volatile uint8_t *)from)[len - 1] = 0; /* the last page may be shared with the next record */
-    advise(k, from, len, MADV_POPULATE_WRITE);
+    const size_t size = sizes[CLASSES - 1] - sizeof(struct slot);
+    uint32_t index;
+    unsigned c;
+
+    place_of(k, record, &c, &index);
+    ASSERT(c == CLASSES - 1 && index < ARRAY_SIZE(k->populated));
+    if (k->populated[index]) /* The call would cost as much as copying a request. */
+        return;
+    ((volatile uint8_t *)record)[size - 1] = 0; /* the last page may be shared with the next record */
+    advise(k, record, size, MADV_POPULATE_WRITE);
+    k->populated[index] = true;
 }
 
 static uint32_t warm_slots(const struct takeover_mem *k, unsigned c)
@@ -149,6 +159,8 @@ static void cool(struct takeover_mem *k, unsigned c, uint32_t n)
 
     if (n == 0)
         return;
+    for (uint32_t i = cold - n; c == CLASSES - 1 && i < cold; i++)
+        k->populated[slots[i]] = false;
     qsort(slots, cold, sizeof(*slots), descending);
     for (uint32_t from = 0, to = 1; from < cold; from = to++) {
         while (to < cold && slots[to] + 1 == slots[to - 1])

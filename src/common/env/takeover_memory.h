@@ -92,8 +92,8 @@ bool takeover_mem_trim(struct takeover_mem *k);
 
 /* Allocates an uninitialized record without a kind. Returns NULL if there is no space. */
 void *takeover_mem_alloc(struct takeover_mem *k, size_t size);
-/* Maps the pages of these bytes of a new record, whose first page is in use already, so that writing to them causes no fault. */
-void takeover_mem_populate(const struct takeover_mem *k, void *from, uint64_t len);
+/* Maps the pages of a new record of at least 1 MiB, so that writing to them causes no fault. */
+void takeover_mem_populate(struct takeover_mem *k, void *record);
 /* Frees a record, whatever its kinds. No buffer may refer to it. */
 void takeover_mem_drop(struct takeover_mem *k, void *record);
 void takeover_mem_add_kind(void *record, enum takeover_mem_kind kind);
