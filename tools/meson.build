@@ -4,7 +4,8 @@ tercet_exe = executable('tercet', cli_sources, override_options: cold_code,
     xxhash_dep],
   link_whole: build_lib, install: true)
 
-executable('tercet-fuse', '../src/fuse/main.c', link_with: fuse_lib, link_whole: build_lib,
+cached_pid = files('../src/common/env/cached_pid.c')
+executable('tercet-fuse', '../src/fuse/main.c', cached_pid, link_with: fuse_lib, link_whole: build_lib,
   dependencies: [client_dep, fuse_dep], install: true, install_dir: get_option('sbindir'))
 install_data('mount.tercet', 'umount.fuse.tercet', install_dir: get_option('sbindir'), install_mode: 'rwxr-xr-x')
 install_symlink('mount.fuse.tercet', pointing_to: 'mount.tercet', install_dir: get_option('sbindir'))
@@ -28,10 +29,10 @@ if client_only
 endif
 
 # The daemons stand here, behind the libraries they are made of.
-executable('tercet-meta', '../src/meta/main.c', dependencies: [meta_dep], link_whole: build_lib, install: true,
+executable('tercet-meta', '../src/meta/main.c', cached_pid, dependencies: [meta_dep], link_whole: build_lib, install: true,
   install_dir: get_option('sbindir'))
-executable('tercet-storage', '../src/storage/main.c', '../src/storage/main_rescue.c', dependencies: [storage_dep], link_whole: build_lib,
-  install: true, install_dir: get_option('sbindir'))
+executable('tercet-storage', '../src/storage/main.c', '../src/storage/main_rescue.c', cached_pid, dependencies: [storage_dep],
+  link_whole: build_lib, install: true, install_dir: get_option('sbindir'))
 executable('tercet-notify', '../src/notify/main.c', dependencies: [notify_dep], link_whole: build_lib, install: true,
   install_dir: get_option('sbindir'))
 gateway_exe = executable('tercet-gateway', '../src/gateway/main.c', dependencies: [gateway_dep], link_whole: build_lib, install: true,
