@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "common/base/error.h"
+#include "namespace/extras.h"
 #include "namespace/ops.h"
 #include "namespace/rules.h"
 
@@ -268,10 +269,36 @@ START_TEST(table)
 }
 END_TEST
 
+/* Incomplete extras never say that an attribute is absent. */
+START_TEST(extras)
+{
+    static const uint8_t large[600];
+    struct extras_builder b = {};
+    struct attr a = {.xattrs = 3};
+    char names[EXTRAS_MAX];
+    struct wire_bin value;
+
+    extras_add(&b, wire_str_of("user.a"), (struct wire_bin){(const uint8_t *)"xy", 2});
+    extras_add(&b, wire_str_of("user.empty"), (struct wire_bin){});
+    extras_add(&b, wire_str_of("user.large"), (struct wire_bin){large, sizeof(large)});
+    a.extras = extras_built(&b);
+    ck_assert(extras_find(&a, "user.a", &value) == EXTRA_PRESENT && value.n == 2 && value.p[1] == 'y');
+    ck_assert(extras_find(&a, "user.empty", &value) == EXTRA_PRESENT && value.n == 0);
+    ck_assert(extras_find(&a, "user.large", NULL) == EXTRA_UNKNOWN && extras_find(&a, "user.", NULL) == EXTRA_ABSENT);
+    ck_assert(extras_find(&a, EXTRAS_TARGET, NULL) == EXTRA_UNKNOWN);
+    ck_assert(extras_list(&a, names) == 29 && memcmp(names, "user.a\0user.empty\0user.large", 29) == 0);
+    while (a.extras.n-- > 0)
+        ck_assert(extras_find(&a, "user.b", NULL) == EXTRA_UNKNOWN && extras_list(&a, names) == -TC_E_NODATA);
+    for (unsigned i = 0; i < EXTRAS_MAX / 8; i++)
+        extras_add(&b, wire_str_of("user.more"), (struct wire_bin){});
+    ck_assert_uint_eq(extras_built(&b).n, 0);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {create, many_subdirectories, hard_link, deletion, rename_errors, rename_counts, attributes, access_acl,
-                                  table};
+                                  table, extras};
     Suite *suite = suite_create("namespace");
     TCase *tc = tcase_create("all");
     SRunner *r;
