@@ -4,7 +4,7 @@ import ast, functools, pathlib, re
 from typing import NamedTuple
 
 TOP = pathlib.Path(__file__).resolve().parent
-TAGS = {'heavy', 'synced', 'sanitized', 'sanitized-only', 'ram', 'serial', 'long'}
+TAGS = {'heavy', 'synced', 'workers', 'sanitized', 'sanitized-only', 'ram', 'serial', 'long'}
 WHOLE = 'main'  # the case of a run that has neither arguments nor marked functions
 
 

@@ -10,6 +10,7 @@ sys.dont_write_bytecode = True  # Configuring a build must not change the source
 from declarations import TOP, Invalid, scripts  # noqa: E402
 
 SYNCED = {'TERCET_MOUNT_OPTIONS': 'names=synced', 'TERCET_BRIEF': '1', 'TERCET_DATA_IN_RAM': '1'}
+WORKERS = {'TERCET_MOUNT_OPTIONS': 'workers=2', 'TERCET_BRIEF': '1', 'TERCET_DATA_IN_RAM': '1'}
 SANITIZED = {'TERCET_SANITIZED': '1', 'TERCET_BRIEF': '1'}
 
 
@@ -19,6 +20,8 @@ def configurations(tags):
         yield 'integration', ['integration', *tags & {'heavy'}], {}
     if 'synced' in tags:
         yield 'integration-synced', ['integration', 'heavy'], SYNCED
+    if 'workers' in tags:
+        yield 'integration-workers', ['integration', 'heavy'], WORKERS
     if tags & {'sanitized', 'sanitized-only'}:
         yield 'sanitized', ['sanitized'], SANITIZED
 

@@ -116,7 +116,7 @@ def tests_of(variant: str, directory: str = '') -> list[Test]:
              for test in sorted(introspect(directory or VARIANTS[variant].directory, 'tests'), key=lambda test: -test['priority'])]
     searches = {'rules', 'rules-known'}
     return [test for test in tests if {'optimized': True, 'asan': not test.suites & {'lint', 'integration', *searches},
-                                       'tsan': test.name == 'test-os-env', 'rules': test.suites & searches}[variant]]
+                                       'tsan': test.name in ('test-os-env', 'test-os-workers'), 'rules': test.suites & searches}[variant]]
 
 
 def targets(variant: str, tests: list[Test], with_product: bool) -> list[str]:

@@ -93,7 +93,7 @@ test('test-kv-salvage',
 link_end_src = files('link-end.c') # the other end of a port
 tls_peer_src = files('tls-peer.c') # that of a TLS connection
 foreach name, other_end : {'test-tls-link-listen': link_end_src, 'test-tls-link-connect': link_end_src,
-    'test-secure-channel': tls_peer_src, 'test-tls-records': tls_peer_src}
+    'test-os-workers': link_end_src, 'test-secure-channel': tls_peer_src, 'test-tls-records': tls_peer_src}
   test(name,
     executable(name, name + '.c', other_end, include_directories: include_directories('..'), dependencies: [check_dep, common_dep]),
     protocol: 'tap', suite: 'unit', timeout: 180, env: unit_env)

@@ -17,7 +17,7 @@ import suite
 from cluster import Cluster, Mount, need_fuse, need_root, read, wait_until
 from released import THIRD, format_with, need_release, with_programs_of
 
-suite.declare('ram', runs={'': '', 'third': 'heavy'})
+suite.declare('ram', runs={'': 'workers', 'third': 'heavy'})
 
 WRITERS = 3
 RECORD = 1000  # Neighboring records share a block.

@@ -5,7 +5,7 @@ import contextlib, mmap, os, signal, struct, subprocess, sys, threading, time
 import suite
 from cluster import Cluster, need_fuse, wait_until
 
-suite.declare('ram')
+suite.declare('workers ram')
 
 BLOCK = 4096
 WHOLE, SHARED = 2, 2        # slots: blocks written whole, by both mounts in turn; parts of one block, each mount's own

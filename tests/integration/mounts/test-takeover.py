@@ -8,7 +8,7 @@ import fcntl, os, signal, sqlite3, subprocess, sys, threading, time
 import suite
 from cluster import Cluster, Mount, make_tree, need_fuse, program, repeats, same_tree, sh, wait_until
 
-suite.declare('synced ram')
+suite.declare('synced workers ram')
 
 
 def kill(m):
