@@ -45,6 +45,7 @@ struct inode_delegation {
 struct inode_outside {
     uint64_t attr_given; /* until when the attributes may be cached */
     uint64_t attr_gives; /* how often they were given out */
+    uint64_t acl_state;  /* outside_acl_told(): of the access ACL that the kernel may have, or 0 if it has none */
     uint64_t told_size;
     uint64_t told_at;    /* when @told_size last changed */
     bool told;           /* The size has been given out since the last purge. */

@@ -76,6 +76,7 @@ struct inode *inode_get(struct tc_client *c, uint64_t ino)
     i = tc_calloc(1, sizeof(*i));
     i->ino = ino;
     i->c = c;
+    i->outside.acl_state = c->cfg.generation > 1 ? ACL_STATE_INHERITED : 0;
     i->drops = c->walk.drops;
     i->own_count = c->own_count; /* Files can still name a delegation that it had before an eviction. */
     i->write_granted = c->link.forgotten_change;

@@ -634,7 +634,10 @@ void known_drop(struct tc_client *c, struct inode *i);
 /* ---- outside.c ------------------------------------------------------------------------------------------------------ */
 
 /* @e, of @i, is leaving: with what attributes, cached until when. */
-void outside_give_entry(struct tc_client *c, struct inode *i, struct tc_entry *e);
+void outside_give_entry(struct tc_client *c, struct inode *i, struct tc_entry *e, bool by_name);
+/* The kernel is getting the access ACL of @i, or its absence. With @cached, that belongs to the attributes in @i. */
+void outside_acl_told(struct inode *i, bool cached);
+#define ACL_STATE_INHERITED UINT64_MAX /* An earlier daemon may have given the kernel an ACL. */
 /* Data of @call leaves, and may be cached outside unless its file passes that by. */
 void outside_data(const struct tc_call *call);
 bool outside_caches(const struct tc_file *f);

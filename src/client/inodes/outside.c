@@ -24,6 +24,8 @@
 
 #define OUTSIDE_NS (150 * NS_PER_MS)
 #define TOLD_NS (2 * NS_PER_MS)
+#define ACL_STATE_UNKNOWN (ACL_STATE_INHERITED - 1) /* Other states are change numbers. */
+#define ACL_STATE_NO_ATTRIBUTES (ACL_STATE_INHERITED - 2)
 
 uint64_t outside_give(struct tc_client *c, uint64_t *given)
 {
@@ -41,9 +43,32 @@ bool outside_running(struct tc_client *c, uint64_t given)
     return given && env_now(c->env) < given + OUTSIDE_MARGIN_NS;
 }
 
-void outside_give_entry(struct tc_client *c, struct inode *i, struct tc_entry *e)
+static uint64_t acl_state(const struct inode *i)
+{
+    return i->attr.xattrs ? i->attr.change : ACL_STATE_NO_ATTRIBUTES;
+}
+
+void outside_acl_told(struct inode *i, bool cached)
+{
+    i->outside.acl_state = cached ? acl_state(i) : ACL_STATE_UNKNOWN;
+}
+
+/*
+ * The kernel drops its ACLs before it sends a GETATTR, but not when a new name leads to an inode that it knows. A timeout in that reply
+ * would make an outdated ACL valid again. Without one, the permission check sends a GETATTR.
+ */
+static bool would_revive_acl(struct inode *i, bool by_name)
+{
+    if (i->outside.acl_state == ACL_STATE_INHERITED && (!by_name || i->making))
+        i->outside.acl_state = 0;
+    return by_name && i->outside.acl_state && i->outside.acl_state != acl_state(i);
+}
+
+void outside_give_entry(struct tc_client *c, struct inode *i, struct tc_entry *e, bool by_name)
 {
     kernel_size_given(i, e->attr.size);
+    if (would_revive_acl(i, by_name))
+        return;
     if (!i->attr_cached || !lease_s_ok(c, i) || i->recall.list || i->phase != RECALL_IDLE || i->hidden || outside_revoking(i))
         return;
     e->fresh = i->making;

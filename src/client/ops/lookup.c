@@ -32,7 +32,7 @@ static void entry_give(struct entry_call *e)
         return;
     if (e->refers)
         i->lookups++;
-    outside_give_entry(c, i, &e->entry);
+    outside_give_entry(c, i, &e->entry, e->call.kind->op != MOUNT_OP_GETATTR || e->refers);
     if (e->name)
         e->entry.entry_until = outside_give_name(c, e->call.ino, wire_str_of(e->name), i->ino, false);
 }

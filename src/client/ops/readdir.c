@@ -198,7 +198,7 @@ static void page_deliver(struct readdir_call *l)
         out[out_n] = (struct tc_dirent){.name = e->name, .cookie = e->cookie, .ino = e->ino, .mode = e->mode};
         if (i && i->attr_cached && lease_s_ok(c, i) && !kernel_size_doubtful(c, i)) {
             inode_entry(i, &entries[out_n]);
-            outside_give_entry(c, i, &entries[out_n]);
+            outside_give_entry(c, i, &entries[out_n], true);
             if (p->current)
                 entries[out_n].entry_until = outside_give_name(c, call->ino, e->name, e->ino, true);
             out[out_n].entry = &entries[out_n];

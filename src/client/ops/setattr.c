@@ -491,6 +491,8 @@ static void getxattr_tick(struct tc_call *call)
     if (call->c->cfg.invalidate_inode && i->opens > 0 && (strcmp(name, ACL_ACCESS) == 0 || strcmp(name, ACL_DEFAULT) == 0) &&
         lease_need_s(call, i))
         return;
+    if (strcmp(name, ACL_ACCESS) == 0)
+        outside_acl_told(i, cached_extra(call, name, NULL) != EXTRA_UNKNOWN);
     if (!*name || !bytes_call_cached(call, name))
         bytes_call_ask(call, MSG_GETXATTR, getxattr_req, &req);
 }

@@ -7,8 +7,10 @@ It prints the requests that everyday commands send to the metadata servers, in a
 import errno
 import os
 import re
+import signal
 import stat
 import tempfile
+import time
 
 import suite
 from cluster import Cluster, fails_with, need_fuse, need_root, read, sh, write, write_tree
@@ -30,12 +32,13 @@ def requests(mount, command, tree):
     before = len(read(mount.log))
     sh(command.replace('TREE', f'{mount.path}/{tree}'))
     sh(f'sync {mount.path}/{tree}')
-    return sum(kind not in FOR_STORAGE for kind in re.findall(r'mod=trace .*?type=(\w+) .* server=', read(mount.log)[before:]))
+    return [kind for kind in re.findall(r'mod=trace .*?type=(\w+) .* server=', read(mount.log)[before:]) if kind not in FOR_STORAGE]
 
 
 def compare(what, plain, other):
-    print(f'{what}: {plain} and {other} requests', flush=True)
-    assert other < plain * 1.3 + FILES / 5, what  # Prefetching depends on timing, but a request for each file exceeds this by far.
+    """The size of asynchronous batches and of prefetches depends on timing, but a request for each file exceeds this bound by far."""
+    print(f'{what}: {len(plain)} and {len(other)} requests', flush=True)
+    assert len(other) - other.count('STREAM') < (len(plain) - plain.count('STREAM')) * 1.3 + FILES / 5, what
 
 
 @suite.case
@@ -89,6 +92,22 @@ def revocation(c):
 
 
 @suite.case
+def new_name(c):
+    """The kernel keeps an inode's ACL when it finds the inode under another name, even if another daemon has told it."""
+    a, b = c.mounts
+    for n, (move, takeover) in enumerate((('mv', False), ('ln', False), ('mv', True))):
+        sh(f'mkdir d{n} e{n} && echo secret >d{n}/f && chmod 600 d{n}/f && setfacl -m u:2002:r,u:3:r d{n}/f', cwd=a.path)
+        sh(f'{AS_READER}test -r d{n}/f', cwd=b.path)
+        time.sleep(0.6)  # The kernel's attributes expire.
+        if takeover:
+            os.kill(b.served_by(), signal.SIGKILL)
+            os.statvfs(b.path)
+        sh(f'setfacl -x u:2002 d{n}/f && {move} d{n}/f e{n}/g', cwd=a.path)
+        time.sleep(0.6)
+        sh(f'! {AS_READER}cat e{n}/g', cwd=b.path)
+
+
+@suite.case
 def links(c):
     a, b = (m.path for m in c.mounts)
     for n, length in enumerate((1, 200, 516, 517, 4000, 3)):
@@ -104,7 +123,7 @@ def main():
         os.chmod(c.dir, 0o755)
         c.start().mount('a')
         c.mount('b')
-        for case in costs, changes, revocation, links:
+        for case in costs, changes, revocation, new_name, links:
             case(c)
 
 
