@@ -14,6 +14,7 @@ static struct {
     struct sim_node *client;
     size_t len;
     uint64_t size, bytes, pause_ns;
+    bool synced; /* after each write */
     uint64_t began, crossed;
 } t;
 
@@ -36,6 +37,8 @@ static void writer(struct actor *a)
     for (const uint64_t end = t.size + t.bytes; t.size < end; t.size += t.len) {
         memset(data, byte_at(t.size), t.len);
         ck_assert_int_eq(a_write(a, f, data, t.len, t.size, false), 0);
+        if (t.synced)
+            ck_assert_int_eq(a_fsync(a, f), 0);
         if (t.pause_ns)
             actor_sleep(a, t.pause_ns);
     }
@@ -156,6 +159,23 @@ START_TEST(link_becomes_fast)
 }
 END_TEST
 
+/* The same holds if no whole chunk shows the new speed, and even if nothing has been sent since. */
+START_TEST(slow_spell_does_not_delay_a_failover)
+{
+    for (unsigned writes = 0; writes <= 8; writes += 8) {
+        begin(MBIT(10), 0, CHUNK_SIZE / 2);
+        t.synced = true;
+        (void)finish(start(0, writer, 2 << 20));
+        sim_node_limit_link(t.client, MBIT(1000));
+        scene_run(&t.s, 1000);
+        (void)finish(start(0, writer, writes * t.len));
+        sim_node_pause(t.s.c->stores[0].node, true);
+        ck_assert_uint_le(finish(start(0, writer, 6 * t.len)), (writes ? 200 : 1300) * NS_PER_MS);
+        cluster_free(t.s.c);
+    }
+}
+END_TEST
+
 START_TEST(node_stops_on_a_slow_link)
 {
     const struct actor *a;
@@ -185,7 +205,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {writes_cross_once, slow_writer_crosses_once, link_becomes_slow, link_becomes_fast,
-                                  node_stops_on_a_slow_link, reads_cross_once};
+                                  slow_spell_does_not_delay_a_failover, node_stops_on_a_slow_link, reads_cross_once};
 
     return cases_run("slow-links", tests, ARRAY_SIZE(tests));
 }

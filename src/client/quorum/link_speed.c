@@ -20,6 +20,7 @@
 #define HISTORY_NS (500 * NS_PER_MS)
 #define HISTORY_BYTES (3u << 20) /* A fast past must not hide that the link has become slow. */
 #define CHUNK_NS_MAX (2 * NS_PER_S)
+#define IDLE_NS (300 * NS_PER_MS) /* longer than TCP's shortest retransmission timeout */
 #define FORGET_NS (60 * NS_PER_S)
 
 /* The nodes that have something in common, reduced to whether they can fail separately. */
@@ -57,6 +58,7 @@ static void rate_add(struct link_rate *r, uint64_t bytes, uint64_t elapsed, uint
     r->stalled_ns = 0;
     r->chunk_ns = MIN(r->ns * CHUNK_SIZE / r->bytes, CHUNK_NS_MAX);
     r->measured_at = now;
+    r->quick_bytes = 0;
     if (r->ns > HISTORY_NS || r->bytes > HISTORY_BYTES) {
         r->ns /= 2;
         r->bytes /= 2;
@@ -82,8 +84,10 @@ static void look_at(struct qstore *s, const struct map *m, struct traffic found[
     delivered = growth(was.flow.delivered, is->flow.delivered);
     received = growth(was.flow.received, is->flow.received);
     is->receiving = quiet && (was.receiving || received >= PACKET_BYTES);
-    if ((delivered && was.flow.backlogged) || (received && is->receiving))
+    if ((delivered && was.flow.backlogged) || (received && is->receiving)) {
         qstore_on_moved(s);
+        s->q->link.moved_at = env_now(s->q->env);
+    }
     if (!m || quorum_distance(s->q, s->id) == DISTANCE_MACHINE)
         return;
     found[LINK_OUT].bytes += delivered;
@@ -142,8 +146,10 @@ void link_speed_note(struct qstore *s, enum link_way way, uint64_t since, uint64
     struct link_rate *r = &s->q->link.ways[way];
     const uint64_t took = env_now(s->q->env) - since;
 
-    /* A smaller message may have passed in one burst. */
-    if (bytes >= CHUNK_SIZE && took < r->chunk_ns / 2 && quorum_distance(s->q, s->id) != DISTANCE_MACHINE)
+    if (!r->chunk_ns || bytes < WATCHED_BYTES || quorum_distance(s->q, s->id) == DISTANCE_MACHINE)
+        return;
+    r->quick_bytes = took < r->chunk_ns * bytes / CHUNK_SIZE / 2 ? r->quick_bytes + bytes : 0;
+    if (r->quick_bytes >= CHUNK_SIZE) /* Less may have passed in one burst. */
         *r = (struct link_rate){};
 }
 
@@ -152,4 +158,9 @@ uint64_t link_chunk_time(const struct quorum *q, enum link_way way)
     const struct link_rate *r = &q->link.ways[way];
 
     return r->chunk_ns && env_now(q->env) <= r->measured_at + FORGET_NS ? r->chunk_ns : 0;
+}
+
+uint64_t link_chunk_delay(const struct quorum *q, enum link_way way)
+{
+    return env_now(q->env) <= q->link.moved_at + IDLE_NS + (4 * quorum_round_trip(q)) ? link_chunk_time(q, way) : 0;
 }

@@ -14,10 +14,12 @@ struct link_speed {
         uint64_t chunk_ns; /* how long a chunk takes; 0 if the link has not been a bottleneck */
         uint64_t measured_at;
         uint64_t bytes, ns; /* the recent congestion, from which it is computed */
+        uint64_t quick_bytes; /* of the latest messages, which have all been much faster than that */
         uint64_t stalled_ns; /* congestion since any bytes last moved */
     } ways[LINK_WAYS];
     struct env_timer timer;
     uint64_t looked_at;
+    uint64_t moved_at; /* when a connection was last seen to move a large message */
 };
 
 /* The state of one node's connection at the last look. */
@@ -29,7 +31,9 @@ struct link_use {
 
 /* Call it after sending a request. The connections are watched for as long as much data is under way. */
 void link_speed_watch(struct qstore *s);
-/* A message of @bytes, sent or requested at @since, has arrived whole. The link is at least that fast. */
+/* A message of @bytes, sent or requested at @since, has arrived whole. */
 void link_speed_note(struct qstore *s, enum link_way way, uint64_t since, uint64_t bytes);
 /* How long a chunk takes, or 0 if the link has not been a bottleneck for a minute. */
 uint64_t link_chunk_time(const struct quorum *q, enum link_way way);
+/* The same for timeouts. It is 0 unless the link is moving large messages, because only then can it explain a delay. */
+uint64_t link_chunk_delay(const struct quorum *q, enum link_way way);

@@ -421,6 +421,8 @@ void qstore_on_message(struct qstore *s, struct buf *head, struct buf *payload)
     s->other = misdirected;
     if (!s->other && req->kind != QOP_DIRECT)
         learn_latency(s, env_now(q->env) - req->sent_at);
+    if (req->kind == QOP_WRITE && h.status == 0)
+        link_speed_note(s, LINK_OUT, req->sent_at, req->bytes);
     s->silent_since = s->n_requests > 1 ? env_now(q->env) : 0;
     if (s->other)
         quorum_stale_map(q);

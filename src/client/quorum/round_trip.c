@@ -82,7 +82,7 @@ uint64_t quorum_round_trip(const struct quorum *q)
 /* The connections to three replicas share the link, and each must deliver a whole message before there is any reply. */
 uint64_t quorum_write_transit(const struct quorum *q)
 {
-    const uint64_t shared = 2 * link_chunk_time(q, LINK_OUT);
+    const uint64_t shared = 2 * link_chunk_delay(q, LINK_OUT);
 
     if (q->relay.transits.n > 0 || q->trip.ms < WIDE_AREA_MS)
         return MAX(q->relay.transits.median, shared);
@@ -91,7 +91,7 @@ uint64_t quorum_write_transit(const struct quorum *q)
 
 uint64_t quorum_allowance(const struct quorum *q)
 {
-    const uint64_t trip = quorum_round_trip(q), in = link_chunk_time(q, LINK_IN), chunk = MAX(in, link_chunk_time(q, LINK_OUT));
+    const uint64_t trip = quorum_round_trip(q), in = link_chunk_delay(q, LINK_IN), chunk = MAX(in, link_chunk_delay(q, LINK_OUT));
     const uint64_t usual = MAX(MAX(q->trip.reads.median, 3 * in), quorum_write_transit(q));
     uint64_t limit = WIDE_AREA_ALLOWANCE_MAX;
 
