@@ -166,9 +166,25 @@ START_TEST(closed_port_does_not_affect_others)
 }
 END_TEST
 
+START_TEST(held_messages_are_sent_or_refused)
+{
+    unsigned accepted = 0;
+
+    os_env_set_window(env, CHUNK_SIZE);
+    ck_assert_int_eq(env_listen(other_env, "tcp://127.0.0.1:*", echo, NULL, &server), 0);
+    ck_assert_int_eq(env_connect(env, os_env_endpoint(server), on_echo, NULL, &ports[PORTS - 1]), 0);
+    for (uint8_t n = PAYLOADS; n > 0; n--)
+        accepted += env_send(ports[PORTS - 1], 0, buf_copy(&n, 1), payload_of(n)) == 0;
+    ck_assert(accepted > 1 && accepted < PAYLOADS && !env_has_room(ports[PORTS - 1]));
+    await_received(accepted);
+    close_from(PORTS - 1);
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {cancelled_jobs_never_end, payloads_arrive_once_and_intact, closed_port_does_not_affect_others};
+    const TTest *const tests[] = {cancelled_jobs_never_end, payloads_arrive_once_and_intact, closed_port_does_not_affect_others,
+                                  held_messages_are_sent_or_refused};
     Suite *suite = suite_create("os-workers");
     TCase *tc = tcase_create("all");
     SRunner *r;

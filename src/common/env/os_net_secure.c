@@ -91,6 +91,7 @@ struct secure_port {
         struct buf *head, *payload;
     } held[HELD_MAX];
     uint32_t n_held;
+    uint64_t held_bytes; /* of their payloads */
     char endpoint[256];
 };
 
@@ -123,11 +124,18 @@ static void held_drop(struct secure_port *p)
         buf_unref(p->held[i].payload);
     }
     p->n_held = 0;
+    p->held_bytes = 0;
+}
+
+/* Held messages have a window of their own, because the handshake needs that of the raw port. */
+static bool has_room(struct secure_port *p)
+{
+    return p->plain || p->now.tls ? os_net_has_room(p->raw, 0) : p->held_bytes < p->keys->env->opt.window_bytes;
 }
 
 static int send_now(struct secure_port *p, struct buf *head, struct buf *payload);
 
-/* Sends the messages that were held back, or drops them if they have waited too long. */
+/* Sends the messages that were held back, for which the window has had room, or drops them if they have waited too long. */
 static void held_flush(struct secure_port *p)
 {
     uint32_t n = now_of(p) < p->hold_until + HELD_GRACE_NS ? p->n_held : 0;
@@ -432,7 +440,7 @@ static int send_encrypted(struct secure_port *p, struct buf *head, struct buf *p
     return r;
 }
 
-/* If the link has ended meanwhile, the message is lost like those that it had queued. */
+/* If the port has no link any more, the message is lost like those that it had queued. */
 static void on_sealed(void *port, uint64_t conn TC_UNUSED, struct buf *head, struct buf *payload)
 {
     struct secure_port *p = port;
@@ -442,15 +450,15 @@ static void on_sealed(void *port, uint64_t conn TC_UNUSED, struct buf *head, str
         (void)send_encrypted(p, buf_ref(head), buf_ref(payload));
 }
 
-/* Consumes @head and @payload. */
+/* Consumes @head and @payload, for which the window has had room. */
 static int send_now(struct secure_port *p, struct buf *head, struct buf *payload)
 {
     int r = 0;
 
     if (p->plain)
-        return os_net_send(p->raw, 0, head, payload);
-    if (!p->now.tls || !os_net_has_room(p->raw, 0)) /* An earlier held message may have ended the link. */
-        r = p->now.tls ? -TC_E_BACKPRESSURE : -TC_E_UNREACHABLE;
+        return os_net_send_admitted(p->raw, head, payload);
+    if (!p->now.tls) /* An earlier held message may have ended the link. */
+        r = -TC_E_UNREACHABLE;
     else if (payload && payload_seal_later(p->keys, (struct payload_waiter){on_sealed, p, p->now.conn}, head, payload))
         os_net_reserve(p->raw, payload->len);
     else
@@ -473,12 +481,15 @@ static void watch_peer(struct secure_port *p, const struct buf *head, uint64_t n
 
 static int connected_send(struct secure_port *p, struct buf *head, struct buf *payload)
 {
+    const bool fits = has_room(p);
     uint64_t now = now_of(p);
 
     watch_peer(p, head, now);
-    if (p->plain || p->now.tls)
+    if (p->plain)
+        return os_net_send(p->raw, 0, head, payload);
+    if (p->now.tls && fits)
         return send_now(p, head, payload);
-    if (!p->next.tls) {
+    if (!p->now.tls && !p->next.tls) {
         const bool connected = os_net_stands(p->raw);
 
         if (connected) /* Only the handshake is missing. */
@@ -486,11 +497,12 @@ static int connected_send(struct secure_port *p, struct buf *head, struct buf *p
         if (connected || !p->unsent_at || now >= p->unsent_at + NO_PEER_NS)
             hello(p);
     }
-    if (p->holds_nothing || now >= p->hold_until || p->n_held == HELD_MAX || now < p->not_until) {
+    if (!fits || p->holds_nothing || now >= p->hold_until || p->n_held == HELD_MAX || now < p->not_until) {
         buf_unref(head);
         buf_unref(payload);
-        return -TC_E_UNREACHABLE;
+        return p->now.tls ? -TC_E_BACKPRESSURE : -TC_E_UNREACHABLE;
     }
+    p->held_bytes += payload ? payload->len : 0;
     p->held[p->n_held].head = head;
     p->held[p->n_held++].payload = payload;
     return 0;
@@ -706,7 +718,7 @@ static int listening_send(struct secure_port *p, uint64_t peer, struct buf *head
 
 bool os_secure_has_room(struct net_port *np)
 {
-    return os_net_has_room(port_of(np)->raw, 0);
+    return has_room(port_of(np));
 }
 
 bool os_secure_flow(struct net_port *np, struct env_flow *ret)
@@ -730,11 +742,8 @@ int os_secure_send(struct net_port *np, uint64_t peer, struct buf *head, struct 
 bool os_secure_backlogged(struct net_port *np, uint64_t peer, uint64_t bytes)
 {
     struct secure_port *p = port_of(np);
-    uint64_t held = 0;
 
-    for (uint32_t i = 0; i < p->n_held; i++)
-        held += p->held[i].payload ? p->held[i].payload->len : 0;
-    return held > bytes || os_net_backlogged(p->raw, peer & RAW_PEER, bytes - held);
+    return p->held_bytes > bytes || os_net_backlogged(p->raw, peer & RAW_PEER, bytes - p->held_bytes);
 }
 
 void os_net_sender(struct net_port *np, uint64_t peer, struct env_sender *ret)
