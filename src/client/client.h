@@ -138,6 +138,8 @@ int tc_client_open(struct env *env, const struct tc_client_config *cfg, tc_statu
                    struct tc_client **ret_client);
 /* The bytes that may wait in the transport for one server, if the memory limit is to hold (os_env_set_window()). */
 uint64_t tc_send_window(const struct tc_client_config *cfg);
+/* The jobs that workers may have at a time, for the same reason (os_env_set_workers()). */
+uint32_t tc_worker_jobs(const struct tc_client_config *cfg);
 /* Flush everything, release leases, close the session (bounded by @timeout_ms), then @done. */
 void tc_client_shutdown(struct tc_client *c, uint64_t timeout_ms, tc_status_fn *done, void *arg);
 /* Free at once: nothing is flushed; calls in flight get no callback. Accepts NULL. */

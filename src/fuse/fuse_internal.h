@@ -142,7 +142,6 @@ struct tc_mount {
     struct direct_reply *direct_replies;  /* those that are being sent, in order */
     struct tc_call *bulk_read;            /* bulk_reply.h: the read whose result is being passed to libfuse, or NULL */
     struct bulk_reply *bulk_replies;
-    unsigned n_bulk_replies;
     struct pinned_pages *pinned;          /* pinned_pages.c; NULL until it is needed */
     struct pin_graces *graces;            /* pin_grace.c; likewise */
     struct page_writeback *write_backs;

@@ -640,7 +640,7 @@ static int run(struct daemon *d)
         .write_origin = write_origin,
         .arg = &d->mount,
     };
-    os_env_set_workers(d->mount.env, d->opt.workers == WORKERS_AUTO ? os_env_usual_workers() : d->opt.workers);
+    os_env_set_workers(d->mount.env, d->opt.workers == WORKERS_AUTO ? os_env_usual_workers() : d->opt.workers, tc_worker_jobs(&d->client));
     os_env_set_window(d->mount.env, tc_send_window(&d->client));
     d->client.keep = d->mount.keep;
     d->client.resume_at = d->mount.kept->answered_at + NAMES_OUT_NS;

@@ -20,7 +20,7 @@ static unsigned received, arrivals[PAYLOADS + 1];
 static void setup(void)
 {
     link_begin(SECRET_ONE);
-    os_env_set_workers(env, 3);
+    os_env_set_workers(env, 3, JOBS);
     ck_assert_int_eq(os_env_new(&(struct os_env_options){.threads = 1}, &other_env), 0);
     pass_ms = 1;
     received = 0;
@@ -72,8 +72,10 @@ START_TEST(cancelled_jobs_never_end)
         jobs[i] = (struct job){.job = {.run = job_run, .done = job_done}};
         env_work_submit(env, &jobs[i].job);
     }
+    ck_assert(!env_offloads(env, CHUNK_SIZE));
     await_received(JOBS / 2);
     pass();
+    ck_assert(env_offloads(env, CHUNK_SIZE));
     for (unsigned i = 0; i < JOBS; i++)
         ck_assert(jobs[i].ends + jobs[i ^ 1].ends == 1 && jobs[i].ends <= jobs[i].runs && jobs[i].runs <= 1);
 }

@@ -25,6 +25,7 @@ struct budget budget_of(uint64_t memory_max)
         .kept = 16 * percent,
         .sending = 5 * percent,
         .ciphertext = 3 * percent,
+        .offloaded = MIN(4 * percent, 32 * MIB),
         .message = MIN(MAX(percent / 2, MIB), 4 * MIB),
     };
 }
@@ -32,4 +33,9 @@ struct budget budget_of(uint64_t memory_max)
 uint64_t tc_send_window(const struct tc_client_config *cfg)
 {
     return MAX(budget_of(cfg->memory_max).sending / MAX(cfg->n_stores, 3u), MIB / 4);
+}
+
+uint32_t tc_worker_jobs(const struct tc_client_config *cfg)
+{
+    return (uint32_t)(budget_of(cfg->memory_max).offloaded / MIB);
 }

@@ -22,6 +22,7 @@ struct budget {
     uint64_t kept;    /* requests of the kernel and written data in the takeover state */
     uint64_t sending; /* messages to all storage nodes that are not on the wire yet */
     uint64_t ciphertext; /* of writes that have been sent to some replicas, and wait for the others */
+    uint64_t offloaded; /* buffers that workers have, or that wait for them */
     uint64_t message; /* the payload of one message to a storage node */
 };
 

@@ -375,7 +375,7 @@ void qstore_on_moved(struct qstore *s)
     s->overdue_at = 0;
 }
 
-/* A connection keeps its order, so the requests up to @last are no longer queued, and their timeouts run. */
+/* The requests up to @last are no longer queued, except briefly for a worker, so their timeouts run. */
 static void store_reached(struct qstore *s, const struct qrequest *last)
 {
     s->progress_at = env_now(s->q->env);
@@ -623,7 +623,7 @@ void qwrite_drop_payload(struct qwrite_op *o)
     o->payload = buf_unref(o->payload);
 }
 
-/* The payload has its ciphertext attached, so it is kept for a replica whose window is closed, within a limit. */
+/* The payload has its ciphertext attached, so that of a whole chunk is kept for a replica whose window is closed, within a limit. */
 static struct buf *single_payload(struct qwrite_op *o, struct buf *known)
 {
     struct quorum *q = o->op.q;
@@ -634,7 +634,7 @@ static struct buf *single_payload(struct qwrite_op *o, struct buf *known)
     for (unsigned i = 0; i < o->op.n_items; i++)
         awaited = awaited || (o->op.items[i].state == QITEM_QUEUED && o->op.items[i].role != QROLE_RECIPIENT);
     qwrite_drop_payload(o);
-    if (awaited && q->payload_bytes + b->len <= q->payload_max) {
+    if (awaited && b->len == CHUNK_SIZE && q->payload_bytes + b->len <= q->payload_max) {
         o->payload = buf_ref(b);
         q->payload_bytes += b->len;
     }

@@ -257,7 +257,6 @@ struct quorum {
     struct env_timer sweep_timer;
     struct wire_arena arena;
     struct summed_reply *replies; /* reply_sums.c: those at workers */
-    uint32_t n_replies;
     const struct summed_reply *summed; /* the one that is being handled, or NULL */
     uint64_t message_max;
     uint64_t payload_bytes, payload_max; /* of qwrite_op.payload */

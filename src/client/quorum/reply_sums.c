@@ -7,8 +7,6 @@
 
 #include "common/base/block_checksum.h"
 
-#define REPLIES_MAX 32u /* Beyond this, the loop helps instead of reading further messages. */
-
 struct summed_reply {
     struct env_job job;
     struct qstore *store; /* It lives as long as the engine. */
@@ -20,7 +18,6 @@ struct summed_reply {
 static void reply_free(struct quorum *q, struct summed_reply *r)
 {
     DL_DELETE(q->replies, r);
-    q->n_replies--;
     buf_unref(r->head);
     buf_unref(r->payload);
     free(r);
@@ -49,12 +46,11 @@ bool reply_sums_later(struct qstore *s, struct buf *head, struct buf *payload)
     struct quorum *q = s->q;
     struct summed_reply *r;
 
-    if (!payload || !env_offloads(q->env, payload->len) || q->n_replies >= REPLIES_MAX)
+    if (!payload || !env_offloads(q->env, payload->len))
         return false;
     r = tc_malloc(sizeof(*r) + (payload->len / BLOCK_SIZE * sizeof(r->sums[0])));
     *r = (struct summed_reply){.job = {.run = sum_run, .done = sum_done}, .store = s, .head = buf_ref(head), .payload = buf_ref(payload)};
     DL_APPEND(q->replies, r);
-    q->n_replies++;
     env_work_submit(q->env, &r->job);
     return true;
 }

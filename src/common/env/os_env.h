@@ -42,8 +42,11 @@ struct env *os_env_free(struct env *e);
 /* Lowers os_env_options.window_bytes from its default. */
 void os_env_set_window(struct env *e, uint64_t bytes);
 
-/* Allows up to @n threads for env_work_submit() and for large payloads. There are none at first. Call it before opening any port. */
-void os_env_set_workers(struct env *e, uint32_t n);
+/*
+ * Allows up to @n threads for env_work_submit() and for large payloads. There are none at first. While they have @max_jobs, env_offloads()
+ * is false, so the loop helps instead of reading further messages. Call it before opening any port.
+ */
+void os_env_set_workers(struct env *e, uint32_t n, uint32_t max_jobs);
 /* The number that suits the CPUs which this process may use. It is 0 if there are too few for workers to pay. */
 uint32_t os_env_usual_workers(void);
 

@@ -40,7 +40,6 @@ struct os_keys {
         struct env_task forget; /* clears this cache */
     } last;
     struct payload_work *work; /* os_payloads.c: what workers are doing, and the messages that wait for it */
-    uint32_t n_opening;
     struct chunk_pool *pool; /* os_env_align_writes(); NULL if that has not been called */
     struct secure_port *ports;
 };

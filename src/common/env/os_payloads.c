@@ -19,8 +19,6 @@
 #include "common/env/os_keys.h"
 #include "common/wire/schema.h"
 
-#define OPENING_MAX 32u /* Beyond this, the loop helps instead of reading further messages. */
-
 /* The attachment of a view. */
 struct ciphertext {
     struct buf *sealed;
@@ -173,7 +171,6 @@ static struct payload_work *work_new(struct os_keys *k, enum work_kind kind, str
     struct payload_work *w = tc_malloc(sizeof(*w));
 
     *w = (struct payload_work){.keys = k, .kind = kind, .waiter = waiter, .head = head ? buf_ref(head) : NULL, .payload = buf_ref(payload)};
-    k->n_opening += kind == WORK_OPEN;
     DL_APPEND(k->work, w);
     return w;
 }
@@ -181,7 +178,6 @@ static struct payload_work *work_new(struct os_keys *k, enum work_kind kind, str
 /* With @resumes, its message continues. That may close any port, and so end other work. */
 static void work_end(struct os_keys *k, struct payload_work *w, bool resumes)
 {
-    k->n_opening -= w->kind == WORK_OPEN;
     DL_DELETE(k->work, w);
     sodium_memzero(w->key, sizeof(w->key));
     if (resumes)
@@ -220,9 +216,9 @@ static void seal_done(struct env_job *j)
 
 bool payload_seal_later(struct os_keys *k, struct payload_waiter waiter, struct buf *head, struct buf *plain)
 {
-    struct ciphertext *c = env_offloads(&k->env->base, plain->len) ? ciphertext_of(plain) : NULL;
+    struct ciphertext *c = k->env->workers ? ciphertext_of(plain) : NULL;
 
-    if (!c || c->ready)
+    if (!c || c->ready || (!c->sealed && !env_offloads(&k->env->base, plain->len)))
         return false;
     if (!c->sealed) {
         struct payload_work *seal = work_new(k, WORK_SEAL, (struct payload_waiter){}, NULL, plain);
@@ -255,7 +251,7 @@ bool payload_open_later(struct os_keys *k, struct payload_waiter waiter, struct 
 {
     struct payload_work *w;
 
-    if (sealed->len < GCM_TAG_BYTES || !env_offloads(&k->env->base, sealed->len) || k->n_opening >= OPENING_MAX)
+    if (sealed->len < GCM_TAG_BYTES || !env_offloads(&k->env->base, sealed->len))
         return false;
     w = work_new(k, WORK_OPEN, waiter, head, sealed);
     memcpy(w->key, key, sizeof(w->key));

@@ -28,6 +28,7 @@ struct os_workers {
     uint32_t n_todo, n_done, n_idle;
     bool quit;
     uint32_t n_threads, max_threads;
+    uint32_t n_jobs, max_jobs; /* Only the loop uses these. */
     pthread_t threads[];
 };
 
@@ -107,12 +108,19 @@ static void start_thread(struct os_workers *w)
     pthread_sigmask(SIG_SETMASK, &old, NULL);
 }
 
+static void set_jobs(struct os_workers *w, uint32_t n)
+{
+    w->n_jobs = n;
+    w->env->base.offload_min = n < w->max_jobs ? OFFLOAD_MIN : UINT64_MAX;
+}
+
 void os_work_submit(struct env *env, struct env_job *j)
 {
     struct os_workers *w = os_env_of(env)->workers;
     bool idle;
 
-    ASSERT(w && j->run && j->done && !j->queue);
+    ASSERT(w && j->run && j->done && !j->queue && w->n_jobs < w->max_jobs);
+    set_jobs(w, w->n_jobs + 1);
     pthread_mutex_lock(&w->lock);
     push(&w->todo, j);
     idle = w->n_idle > 0;
@@ -132,8 +140,10 @@ void os_work_cancel(struct env *env, struct env_job *j)
     pthread_mutex_lock(&w->lock);
     while (j->queue == &w->running)
         pthread_cond_wait(&w->finished, &w->lock);
-    if (j->queue)
+    if (j->queue) {
         (void)take(w, j);
+        set_jobs(w, w->n_jobs - 1);
+    }
     pthread_mutex_unlock(&w->lock);
 }
 
@@ -147,6 +157,7 @@ void os_workers_done(struct os_workers *w)
         struct env_job *j = take(w, w->done.head);
 
         pthread_mutex_unlock(&w->lock);
+        set_jobs(w, w->n_jobs - 1);
         os_step_begin(w->env, j->origin);
         j->done(j);
         os_step_end(w->env);
@@ -194,13 +205,13 @@ uint32_t os_env_usual_workers(void)
     return cpus < CPUS_MIN ? 0 : MIN(cpus / 2, AUTOMATIC_MAX);
 }
 
-void os_env_set_workers(struct env *env, uint32_t n)
+void os_env_set_workers(struct env *env, uint32_t n, uint32_t max_jobs)
 {
     struct os_env *e = os_env_of(env);
     struct os_workers *w;
 
     ASSERT(!e->workers && n <= OS_ENV_WORKERS_MAX);
-    if (n == 0)
+    if (n == 0 || max_jobs == 0)
         return;
     w = e->workers = tc_calloc(1, sizeof(*w) + (n * sizeof(w->threads[0])));
     w->env = e;
@@ -210,7 +221,8 @@ void os_env_set_workers(struct env *env, uint32_t n)
     pthread_mutex_init(&w->lock, NULL);
     pthread_cond_init(&w->wanted, NULL);
     pthread_cond_init(&w->finished, NULL);
-    env->offload_min = OFFLOAD_MIN;
+    w->max_jobs = max_jobs;
+    set_jobs(w, 0);
     (void)zmq_ctx_set(e->zmq, ZMQ_IO_THREADS, n < 4 ? 1 : 2); /* It copies every byte too, so one would become the limit. */
 }
 
