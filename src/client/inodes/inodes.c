@@ -169,6 +169,8 @@ static void attr_copy(struct tc_client *c, struct attr *to, const struct attr *f
     if (source.n && source.n <= EXTRAS_MAX)
         extras = (struct wire_bin){memcpy(tc_malloc(source.n), source.p, source.n), source.n};
     c->extras_bytes += (uint64_t)extras.n - to->extras.n;
+    if (extras.n > to->extras.n)
+        evict_for_new(c);
     free((void *)to->extras.p);
     free(to->horizons.items);
     free(to->bases.items);

@@ -618,7 +618,7 @@ static void removexattr_tick(struct tc_call *call)
 
     if (lost_lock_refuses(call))
         return;
-    if (cached_extra(call, x->name, NULL) == EXTRA_ABSENT) { /* `cp -a` asks it of each directory */
+    if (!ino_is_view(i->ino) && cached_extra(call, x->name, NULL) == EXTRA_ABSENT) { /* `cp -a` asks it of each directory */
         call_finish(call, -TC_E_NODATA);
         return;
     }
