@@ -345,17 +345,17 @@ static void write_piece(struct tc_client *c, struct inode *i, struct buf *data, 
         return;
     }
     head = MIN(head, len);
+    ASSERT(!data || (head == 0 && len == CHUNK_SIZE));
     if (head) {
-        write_copy(c, i, data ? data->data + data_off : zeros, off, head, false);
+        write_copy(c, i, zeros, off, head, false);
         off += head;
-        data_off += head;
         len -= head;
     }
     tail = len % BLOCK_SIZE;
     if (len - tail)
         write_refer(c, i, data, data_off, off / BLOCK_SIZE, (uint32_t)((len - tail) / BLOCK_SIZE));
     if (tail)
-        write_copy(c, i, data ? data->data + data_off + (len - tail) : zeros, off + len - tail, tail, false);
+        write_copy(c, i, zeros, off + len - tail, tail, false);
 }
 
 static void dirty_changed(struct tc_client *c, struct inode *i)
