@@ -286,6 +286,8 @@ struct tc_call *tc_statfs(struct tc_client *c, uint64_t ino, tc_statfs_fn *fn, v
  */
 struct tc_call *tc_check_space(struct tc_client *c, uint64_t ino, uint64_t bytes, tc_status_fn *fn, void *arg);
 struct tc_call *tc_getxattr(struct tc_client *c, uint64_t ino, const char *name, tc_bytes_fn *fn, void *arg);
+/* tc_getxattr() for the kernel's GETXATTR, whose result it may cache if that is an ACL (docs/internals/FUSE.md 4). */
+struct tc_call *tc_getxattr_for_kernel(struct tc_client *c, uint64_t ino, const char *name, tc_bytes_fn *fn, void *arg);
 struct tc_call *tc_listxattr(struct tc_client *c, uint64_t ino, tc_bytes_fn *fn, void *arg);
 /* @flags: XATTR_CREATE, XATTR_REPLACE; with an ACL also: setgid goes, for whoever sets it is not in the file's group. */
 #define TC_XATTR_KILL_SGID (1u << 31)

@@ -598,8 +598,7 @@ static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t
         return;
     op = fop_new(req, ino);
     op->size = size;
-    op->call = tc_getxattr(op->m->client, op->ino, name, strcmp(name, "security.selinux") == 0 ? reply_label : reply_xattr,
-                           op);
+    op->call = tc_getxattr_for_kernel(op->m->client, op->ino, name, strcmp(name, "security.selinux") == 0 ? reply_label : reply_xattr, op);
 }
 
 /* xattr(7): names of "trusted." are for root's eyes; others could not read what they list. */

@@ -57,17 +57,17 @@ void outside_acl_told(struct inode *i, bool cached)
  * The kernel drops its ACLs before it sends a GETATTR, but not when a new name leads to an inode that it knows. A timeout in that reply
  * would make an outdated ACL valid again. Without one, the permission check sends a GETATTR.
  */
-static bool would_revive_acl(struct inode *i, bool by_name)
+static bool would_revive_acl(struct inode *i)
 {
-    if (i->outside.acl_state == ACL_STATE_INHERITED && (!by_name || i->making))
+    if (i->outside.acl_state == ACL_STATE_INHERITED && i->making)
         i->outside.acl_state = 0;
-    return by_name && i->outside.acl_state && i->outside.acl_state != acl_state(i);
+    return i->outside.acl_state && i->outside.acl_state != acl_state(i);
 }
 
 void outside_give_entry(struct tc_client *c, struct inode *i, struct tc_entry *e, bool by_name)
 {
     kernel_size_given(i, e->attr.size);
-    if (would_revive_acl(i, by_name))
+    if (by_name && would_revive_acl(i))
         return;
     if (!i->attr_cached || !lease_s_ok(c, i) || i->recall.list || i->phase != RECALL_IDLE || i->hidden || outside_revoking(i))
         return;

@@ -306,6 +306,8 @@ static struct tc_call *getattr_start(struct tc_client *c, uint64_t ino, bool gat
 
     entry_init(&g->e, fn, inode_get(c, ino), NULL);
     g->gated = gated;
+    if (gated && call->ino->outside.acl_state == ACL_STATE_INHERITED) /* The kernel has dropped its ACLs for this request. */
+        call->ino->outside.acl_state = 0;
     return call_start(call);
 }
 

@@ -49,6 +49,7 @@ struct bytes_call {
     struct tc_call call;
     char *name;        /* of the attribute, or NULL */
     struct buf *bytes; /* the result; NULL: empty */
+    bool for_kernel;
 };
 
 /* Finishes the call and returns true if the cached extras of its inode (namespace/extras.h) tell the value of @name, or its absence. */

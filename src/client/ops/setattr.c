@@ -491,7 +491,7 @@ static void getxattr_tick(struct tc_call *call)
     if (call->c->cfg.invalidate_inode && i->opens > 0 && (strcmp(name, ACL_ACCESS) == 0 || strcmp(name, ACL_DEFAULT) == 0) &&
         lease_need_s(call, i))
         return;
-    if (strcmp(name, ACL_ACCESS) == 0)
+    if (container_of(call, struct bytes_call, call)->for_kernel && strcmp(name, ACL_ACCESS) == 0)
         outside_acl_told(i, cached_extra(call, name, NULL) != EXTRA_UNKNOWN);
     if (!*name || !bytes_call_cached(call, name))
         bytes_call_ask(call, MSG_GETXATTR, getxattr_req, &req);
@@ -501,16 +501,27 @@ static const struct call_kind getxattr_kind = {
     .size = sizeof(struct bytes_call), .op = MOUNT_OP_GETXATTR, .tick = getxattr_tick, .answer = bytes_call_answer,
     .fini = bytes_call_fini};
 
-struct tc_call *tc_getxattr(struct tc_client *c, uint64_t ino, const char *name, tc_bytes_fn *fn, void *arg)
+static struct tc_call *getxattr_start(struct tc_client *c, uint64_t ino, const char *name, bool for_kernel, tc_bytes_fn *fn, void *arg)
 {
     struct tc_call *call = call_op(&c->calls, &getxattr_kind, arg);
 
     call->fn.bytes = fn;
     container_of(call, struct bytes_call, call)->name = tc_strdup(name);
     call_pin(call, inode_get(c, ino));
+    container_of(call, struct bytes_call, call)->for_kernel = for_kernel;
     if (c->cfg.invalidate_inode && strncmp(name, "system.", strlen("system.")) == 0)
         call->ino->acls_told = true;
     return call_start(call);
+}
+
+struct tc_call *tc_getxattr(struct tc_client *c, uint64_t ino, const char *name, tc_bytes_fn *fn, void *arg)
+{
+    return getxattr_start(c, ino, name, false, fn, arg);
+}
+
+struct tc_call *tc_getxattr_for_kernel(struct tc_client *c, uint64_t ino, const char *name, tc_bytes_fn *fn, void *arg)
+{
+    return getxattr_start(c, ino, name, true, fn, arg);
 }
 
 static void listxattr_tick(struct tc_call *call)

@@ -98,12 +98,14 @@ def new_name(c):
     for n, (move, takeover) in enumerate((('mv', False), ('ln', False), ('mv', True))):
         sh(f'mkdir d{n} e{n} && echo secret >d{n}/f && chmod 600 d{n}/f && setfacl -m u:2002:r,u:3:r d{n}/f', cwd=a.path)
         sh(f'{AS_READER}test -r d{n}/f', cwd=b.path)
-        time.sleep(0.6)  # The kernel's attributes expire.
+        time.sleep(0.7)  # The kernel's attributes expire.
         if takeover:
             os.kill(b.served_by(), signal.SIGKILL)
             os.statvfs(b.path)
-        sh(f'setfacl -x u:2002 d{n}/f && {move} d{n}/f e{n}/g', cwd=a.path)
-        time.sleep(0.6)
+        sh(f'setfacl -x u:2002 d{n}/f && ln d{n}/f e{n}/h && {move} d{n}/f e{n}/g', cwd=a.path)
+        time.sleep(0.7)
+        if takeover:  # The daemon reads the attributes for this, but the kernel does not.
+            os.getxattr(f'{b.path}/e{n}/h', 'system.tercet.s3.absence')
         sh(f'! {AS_READER}cat e{n}/g', cwd=b.path)
 
 
