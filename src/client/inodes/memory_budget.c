@@ -37,5 +37,5 @@ uint64_t tc_send_window(const struct tc_client_config *cfg)
 
 uint32_t tc_worker_jobs(const struct tc_client_config *cfg)
 {
-    return (uint32_t)(budget_of(cfg->memory_max).offloaded / MIB);
+    return (uint32_t)MAX(budget_of(cfg->memory_max).offloaded / MIB, UINT64_C(1));
 }
