@@ -51,6 +51,12 @@ def settle(c: cl.Cluster) -> None:
             return
 
 
+def drop_cached(files: list[str]) -> None:
+    for file in files:
+        with contextlib.suppress(FileNotFoundError), open(file, 'rb') as f:
+            os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
 def make_cold(c: cl.Cluster, name: str) -> None:
     """Writes a file of 256 MiB if it does not exist, and drops it from the page caches of the client and the storage nodes."""
     path = os.path.join(c.mounts[0].path, name)
@@ -58,15 +64,14 @@ def make_cold(c: cl.Cluster, name: str) -> None:
         write_file(path, 256)
         time.sleep(2.5)  # The write lease is returned, and the nodes update their indexes.
     chunks = [os.path.join(d, f) for node in c.parts[1] for d, _, files in os.walk(c.data(node.name) + '/data') for f in files]
-    for file in [path, *chunks]:
-        with contextlib.suppress(FileNotFoundError), open(file, 'rb') as f:
-            os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    drop_cached([path, *chunks])
 
 
 def seq(path: str, seconds: float) -> int:
-    """Writes a new file of 256 MiB sequentially and syncs it. Each MiB counts as an operation."""
-    write_file(tempfile.mkdtemp(dir=path) + '/seq', 256)
-    return 256
+    """Writes a new file of 256 MiB for each of the @seconds, and syncs it. Each MiB counts as an operation."""
+    size = max(int(256 * seconds), 1)
+    write_file(tempfile.mkdtemp(dir=path) + '/seq', size)
+    return size
 
 
 def read(path: str, seconds: float) -> int:
@@ -120,6 +125,8 @@ def tree(path: str, seconds: float) -> int:
 def measure(c: cl.Cluster, work: Work, seconds: float) -> list[float]:
     if work in (read, rread):
         make_cold(c, 'read')
+    if work is seq:  # The page cache must not grow, because a virtual machine's fresh memory is much slower.
+        drop_cached(glob.glob(c.mounts[0].path + '/*/seq'))
     before, begun = usage(c), time.perf_counter()
     n = work(c.mounts[0].path, seconds)
     took = time.perf_counter() - begun
