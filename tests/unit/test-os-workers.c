@@ -144,7 +144,7 @@ static void close_from(unsigned first)
 START_TEST(payloads_arrive_once_and_intact)
 {
     connect_all();
-    for (uint8_t n = 1; n <= PAYLOADS; n++)
+    for (uint8_t n = PAYLOADS; n > 0; n--)
         send_to_all(n);
     await_received(PORTS * PAYLOADS);
     for (unsigned n = 1; n <= PAYLOADS; n++)
@@ -160,7 +160,7 @@ START_TEST(closed_port_does_not_affect_others)
     send_to_all(1);
     env_port_close(ports[0]);
     await_received(PORTS - 1);
-    for (uint8_t n = 2; n <= PAYLOADS; n++)
+    for (uint8_t n = PAYLOADS; n > 1; n--)
         ck_assert_int_eq(env_send(ports[1], 0, buf_copy(&n, 1), payload_of(n)), 0);
     pass_both();
     pass_both();

@@ -16,7 +16,7 @@
 #define LOOK_NS (10 * NS_PER_MS)
 #define WATCHED_BYTES (32u << 10)
 #define PACKET_BYTES 1000u               /* Less is a frame of the transport's own. */
-#define STALL_MAX_NS (100 * NS_PER_MS)   /* Acknowledgements come in bursts, but a longer pause is an outage and says nothing of the rate. */
+#define STALL_MAX_NS (100 * NS_PER_MS)   /* Acknowledgements come in bursts, but a longer pause is an outage and shows no rate. */
 #define HISTORY_NS (500 * NS_PER_MS)
 #define HISTORY_BYTES (3u << 20) /* A fast past must not hide that the link has become slow. */
 #define CHUNK_NS_MAX (2 * NS_PER_S)

@@ -277,7 +277,7 @@ static void route(struct qwrite_op *o)
     }
 }
 
-/* A whole chunk is part of a large file. Less is relayed only if an fsync is unlikely to wait for it, or if three copies would be slower. */
+/* A whole chunk is part of a large file. Less is relayed only if an fsync is unlikely to wait for it, or if three copies are slower. */
 static bool is_bulk(const struct qwrite_op *o)
 {
     const struct qrelay *r = &o->op.q->relay;

@@ -178,7 +178,7 @@ static struct payload_work *work_new(struct os_keys *k, enum work_kind kind, str
 /* With @resumes, its message continues. That may close any port, and so end other work. */
 static void work_end(struct os_keys *k, struct payload_work *w, bool resumes)
 {
-    DL_DELETE(k->work, w);
+    DL_DELETE(k->work, w); /* NOLINT(clang-analyzer-unix.Malloc): the analyzer loses track of the list's back links */
     sodium_memzero(w->key, sizeof(w->key));
     if (resumes)
         w->waiter.resume(w->waiter.port, w->waiter.conn, w->head, w->kind == WORK_SEND || w->intact ? w->payload : NULL);
@@ -199,7 +199,7 @@ static struct payload_work *next_waiting(const struct payload_work *seal)
 {
     struct payload_work *w = seal->next;
 
-    while (w && w->payload != seal->payload)
+    while (w && w->payload != seal->payload) /* NOLINT(clang-analyzer-unix.Malloc): work_end() unlinks what it frees */
         w = w->next;
     return w;
 }
