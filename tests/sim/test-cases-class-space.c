@@ -272,7 +272,7 @@ START_TEST(migration_gives_way_to_delayed_writes)
     OK(write_file("f", 64 * MIB));
     actor_new(&scene.c->clients[0], small_writer, NULL);
     WITHIN(30, c->not_idle == 64 * MIB);
-    run_ms(2000);
+    run_ms(2100);
     edit_class(2, 0);
     WITHIN(10, c->logical);
     for (uint32_t node = 1; node <= SSDS; node++)
