@@ -13,7 +13,13 @@
 
 #include "common/base/block_checksum.h"
 #include "common/wire/schema.h"
+#include "cli/mirror/plan.h"
 #include "unit/wire-gen.h"
+
+/* The tables of the mirror and of Raft are in libraries that this test does not link. They join schema_all() here, like its own. */
+#include "common/wire/instantiate.h"
+#include "cli/mirror/channel.h"
+#include "meta/replica/raft_wire.h"
 
 /* clang-format off */
 #define INNER(F, S, L)                  \
@@ -35,11 +41,6 @@
 WIRE_DECLARE(inner, INNER)
 WIRE_DECLARE(outer, OUTER)
 WIRE_DECLARE(nothing, NOTHING)
-WIRE_DEFINE(inner, INNER)
-WIRE_DEFINE(outer, OUTER)
-WIRE_DEFINE(nothing, NOTHING)
-
-static const struct wire_schema *const schemas[] = {&inner_schema, &outer_schema, &nothing_schema};
 
 static struct slice slice_of_buf(const struct buf *b)
 {
@@ -83,9 +84,6 @@ START_TEST(round_trips)
 
     for (size_t i = 0; i < n; i++)
         round_trip(all[i], &seed);
-
-    for (size_t i = 0; i < ARRAY_SIZE(schemas); i++)
-        round_trip(schemas[i], &seed);
 }
 END_TEST
 

@@ -3,30 +3,19 @@
  * Encodes, rate-limits and decodes the frames of the mirror protocol, and transfers plans in batches (see channel.h). The peer is not
  * trusted, so frames are checked and the size of a received plan is limited.
  */
-#include "cli/mirror/channel.h"
-
 #include <poll.h>
 #include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "cli/dispatch/command.h"
+#include "cli/mirror/plan.h"
+
+#include "common/wire/instantiate.h"
+#include "cli/mirror/channel.h"
 
 #define BATCH_ITEMS 256u
 #define BATCH_BYTES (1u << 20)
-
-WIRE_DEFINE(frame_snapshot, FRAME_SNAPSHOT)
-WIRE_DEFINE(frame_hello, FRAME_HELLO_FIELDS)
-WIRE_DEFINE(frame_welcome, FRAME_WELCOME_FIELDS)
-WIRE_DEFINE(frame_begin, FRAME_BEGIN_FIELDS)
-WIRE_DEFINE(frame_item, FRAME_ITEM)
-WIRE_DEFINE(frame_items, FRAME_ITEMS_FIELDS)
-WIRE_DEFINE(frame_data, FRAME_DATA_FIELDS)
-WIRE_DEFINE(frame_skip, FRAME_SKIP_FIELDS)
-WIRE_DEFINE(frame_text, FRAME_TEXT_FIELDS)
-WIRE_DEFINE(frame_scan, FRAME_SCAN_FIELDS)
-WIRE_DEFINE(frame_record, FRAME_RECORD)
-WIRE_DEFINE(frame_records, FRAME_RECORDS_FIELDS)
 
 static const struct wire_schema *schema_for(unsigned type)
 {

@@ -87,33 +87,14 @@ struct wire_list {
     uint32_t n;
 };
 
-/* In schema.h: the struct and its schema's declaration. */
+/* Declares the struct and its schema. In the one source file that has included instantiate.h before, it also defines the schema. */
 #define WIRE_DECLARE(type, TABLE)                              \
     struct type {                                              \
         TABLE(WIRE_MEMBER_F, WIRE_MEMBER_S, WIRE_MEMBER_L)     \
     };                                                         \
-    extern const struct wire_schema type##_schema;
-
-/* In schema.c: the descriptors. The tables do not name their struct, so each entry is the macro that
- * opens it with the struct's name, followed by the one that closes it with the field's. */
-/* clang-format off */
-#define WIRE_OPEN(type) {.offset = __builtin_offsetof(struct type,
-#define WIRE_CLOSE_F(k, nm, ky, req) nm), .name = #nm, .key = ky, .kind = WIRE_##k, .required = req},
-#define WIRE_CLOSE_S(t, nm, ky, req) \
-    nm), .name = #nm, .key = ky, .kind = WIRE_SUB, .required = req, .sub = &t##_schema},
-#define WIRE_CLOSE_L(t, nm, ky, req) \
-    nm), .name = #nm, .key = ky, .kind = WIRE_LIST, .required = req, .sub = &t##_schema},
-/* clang-format on */
-#define WIRE_DEFINE(type, TABLE)                                                              \
-    static const struct wire_field type##_fields[] = {                                        \
-        TABLE(WIRE_OPEN(type) WIRE_CLOSE_F, WIRE_OPEN(type) WIRE_CLOSE_S,                     \
-              WIRE_OPEN(type) WIRE_CLOSE_L)};                                                 \
-    const struct wire_schema type##_schema = {                                                \
-        .name = #type,                                                                        \
-        .size = sizeof(struct type),                                                          \
-        .n_fields = sizeof type##_fields / sizeof(struct wire_field),                         \
-        .fields = type##_fields,                                                              \
-    };
+    extern const struct wire_schema type##_schema;             \
+    WIRE_INSTANCE(type, TABLE)
+#define WIRE_INSTANCE(type, TABLE)
 
 /* ---- frames ---------------------------------------------------------------------------------- */
 

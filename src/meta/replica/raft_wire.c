@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "meta/replica/raft_wire.h"
-
 #include <string.h>
 #include <xxhash.h>
 
 #include "common/wire/schema.h"
 
-WIRE_DEFINE(raft_wire, RAFT_WIRE)
+#include "common/wire/instantiate.h"
+#include "meta/replica/raft_wire.h"
 
 static struct buf *entries_pack(const struct raft_entry *e, uint32_t n)
 {
