@@ -3,7 +3,6 @@
 #include <limits.h>
 
 #include "common/wire/replication.h"
-#include "common/wire/verify.h"
 #include "sim/advice.h"
 #include "sim/lost_data.h"
 #include "storage/chunks/chunk_store.h"

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "common/env/vfs_tree.h"
-#include "common/wire/verify.h"
 #include "meta/fsm/fsm_replication.h"
 #include "sim/scene.h"
 #include "storage/chunks/chunk_store.h"

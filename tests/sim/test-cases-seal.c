@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "common/wire/verify.h"
 #include "meta/fsm/fsm.h"
 #include "sim/stripes.h"
 #include "storage/stripes/stripes.h"

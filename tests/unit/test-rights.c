@@ -26,7 +26,6 @@
 #include "common/wire/salvage.h"
 #include "common/wire/secrets.h"
 #include "common/wire/stripes.h"
-#include "common/wire/verify.h"
 #include "common/wire/schedule.h"
 #include "common/wire/notify.h"
 #include "common/wire/poll_sizes.h"

@@ -12,6 +12,7 @@
 #include "common/store/aside.h"
 #include "storage-world.h"
 #include "storage/server/durable.h"
+#include "storage/server/server_int.h"
 
 static const int first_three[] = {1, 2, 3, 0};
 

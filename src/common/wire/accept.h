@@ -7,8 +7,6 @@
 
 #include "common/wire/damage.h"
 
-enum { MSG_ACCEPT_CHUNKS = 143 }; /* of enum msg_type */
-
 /* This value of `held` in the reply to INO_CHECK says that the file has no write lease, and only awaits reconciliation (PROTOCOL 3.6 b). */
 enum { HELD_UNRECONCILED = 2 };
 
@@ -22,7 +20,6 @@ WIRE_DECLARE(accept_chunks_req, ACCEPT_CHUNKS_REQ)
  * takes those that match the stored checksum of a corrupt block, in any generation. With `stripes`, it also writes a new stripe from those
  * that match a stub whose stripe is lost. It replies when it has tried, so the caller must check the outcome.
  */
-enum { MSG_SUPPLY_BLOCKS = 181 }; /* of enum msg_type */
 
 #define SUPPLY_BLOCKS_REQ(F, S, L) S(chunk_id, chunk, 1, true) F(boolean, stripes, 2, false) F(u64, store, 20, false)
 WIRE_DECLARE(supply_blocks_req, SUPPLY_BLOCKS_REQ)

@@ -4,8 +4,6 @@
 
 #include "common/wire/classes.h"
 
-enum { MSG_CLASS = 64, CMD_CLASS = 221, CMD_LAYOUTS = 222 }; /* of enum msg_type */
-
 enum class_op {
     CLASS_ADD = 1,    /* EXIST: the name is taken by a class with other settings. */
     CLASS_EDIT = 2,   /* Replaces all settings. The default class has only shape.disks. */

@@ -4,7 +4,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_CLASS_NOTICES = 180, CMD_RECLASSIFY = 228 }; /* of enum msg_type; the body of the command is empty */
 enum { CLASS_NOTICES_KEPT = 1 << 18 };                  /* A node that falls further behind examines all its data. */
 
 /* Notices are numbered from 1. */

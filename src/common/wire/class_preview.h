@@ -4,8 +4,6 @@
 
 #include "common/wire/class_admin.h"
 
-enum { MSG_CLASS_PREVIEW = 65 }; /* of enum msg_type */
-
 /* A node that the layout could use. Its failure domains, as the planner sees them, are the index of their first node in the list. */
 #define CLASS_CANDIDATE(F, S, L) \
     F(u64, store, 1, true) \

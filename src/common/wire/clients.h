@@ -9,8 +9,6 @@
 
 #define CLIENT_SESSIONS_MAX 10240u /* With this many live sessions, the leader answers SESSION_OPEN with LIMIT. */
 
-enum { MSG_CLIENT_LIST = 173, MSG_CLIENT_EVICT = 174, MSG_EVICT_PROGRESS = 175, CMD_CLIENT_EVICT = 217 }; /* of enum msg_type */
-
 #define CLIENT_PAGE_MAX 256u /* sessions that one request examines */
 
 enum client_state { CLIENT_ACTIVE, CLIENT_SILENT, CLIENT_FENCED, CLIENT_EVICTING, CLIENT_EXPIRED, CLIENT_EVICTED };

@@ -4,8 +4,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_CLOCK = 150, MSG_CLOCK_CHANGE = 151, CMD_CLOCK = 226 }; /* of enum msg_type */
-
 /* Times that differ by no more than this count as equal. Clients can push the cluster time ahead by a minute (PROTOCOL 11.13). */
 #define CLOCK_TOLERANCE_NS (300 * NS_PER_S)
 

@@ -8,7 +8,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_DAMAGED_CHUNKS = 140, MSG_FILES_OF = 141 }; /* of enum msg_type */
 /* The node reads its journal, and reports a corrupt record like a corrupt block of SCRUB_CHUNKS. An older node only reports. */
 enum { SCRUB_JOURNAL = 6 }; /* of enum scrub_action */
 
@@ -59,7 +58,6 @@ WIRE_DECLARE(named_file, NAMED_FILE)
 WIRE_DECLARE(files_of_res, FILES_OF_RES)
 
 /* A storage node that has lost part of its index asks the leader which files in a range of inodes may have chunks (PROTOCOL 4.15). */
-enum { MSG_FILE_SIZES = 139 }; /* of enum msg_type */
 
 #define FILE_SIZES_REQ(F, S, L) F(u64, first, 1, false) F(u64, last, 2, false)
 WIRE_DECLARE(file_sizes_req, FILE_SIZES_REQ)

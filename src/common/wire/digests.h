@@ -12,8 +12,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_DIGESTS = 107, MSG_RECENT_CHUNKS = 108 }; /* of enum msg_type */
-
 #define DIGESTS_MAX 4096u      /* placement groups in one request */
 #define RECENT_CHUNKS_MAX 512u /* chunks that each side may name */
 

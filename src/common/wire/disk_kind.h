@@ -4,8 +4,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_DISK_KIND = 77 }; /* of enum msg_type */
-
 /* The reply follows the sync. Errors: INVAL, NOSPC, IO, and AGAIN during another such request. An older node replies BAD_MESSAGE. */
 #define DISK_KIND_REQ(F, S, L) \
     F(u64, store, 1, true) \

@@ -11,8 +11,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_EVENTS = 94, CMD_EVENTS = 252 }; /* These extend enum msg_type. */
-
 /*
  * What an event is about. These numbers are stored. A topic and a subject together are the event's source. The subject is the storage
  * node's number for the topics 1 to 6, the metadata server's ID for 7 to 10, and otherwise 0 unless stated.

@@ -8,8 +8,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_HISTORY_LIST = 184 }; /* of enum msg_type */
-
 /* The parts of a listing, in order. */
 enum history_part {
     HISTORY_ENTRIES,   /* the directory's own entries; callers start here only for a directory that no mount shows as a live one */

@@ -7,8 +7,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_LOCK_NOTICE = 168 }; /* of enum msg_type; clients below LEVEL_SAFEGUARDS ignore it */
-
 enum lock_notice_kind {
     LOCK_NOTICE_TURN = 1,   /* to a waiter: its turn has come, so it should request this lock now */
     LOCK_NOTICE_WANTED = 2, /* to a client that locks the file locally or has a conflicting lock: another one waits for this lock */

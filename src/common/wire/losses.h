@@ -7,8 +7,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_LOSSES = 182, MSG_LOSSES_ACKNOWLEDGE = 183, CMD_LOSSES = 229 }; /* of enum msg_type */
-
 #define LOSS_RANGES_MAX 4096u
 
 /* The chunks from `first` to `last` of one inode. */

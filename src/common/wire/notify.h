@@ -8,8 +8,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_NOTIFY_SYNC = 154, MSG_NOTIFY_TEST = 155 }; /* These extend enum msg_type. */
-
 #define NOTIFY_FILE "notify.conf" /* next to the configuration */
 #define NOTIFY_TARGETS_MAX 8u
 #define NOTIFY_NAME_MAX 32u        /* bytes of a target's name */

@@ -4,8 +4,6 @@
 
 #include "common/wire/clients.h"
 
-enum { MSG_OWNER = 59, MSG_OWNER_GET = 62, MSG_OWNER_DRAIN = 63 }; /* of enum msg_type */
-
 #define OWNER_NAME_MAX 256u
 #define OWNER_NOTE_MAX 4608u  /* enough for a path and a prefix */
 #define OWNER_FORMER_MAX 256u /* former owners of one directory */

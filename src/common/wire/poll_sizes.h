@@ -8,8 +8,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_POLL_SIZES = 172 }; /* of enum msg_type */
-
 #define POLL_FILES_MAX 1024u
 
 #define POLLED_FILE(F, S, L) F(ino, ino, 1, true)

@@ -8,8 +8,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_PEER_PROBE = 132 }; /* of enum msg_type; sent by servers that support LEVEL_SAFEGUARDS */
-
 #define PEER_HEARD(F, S, L)                                                                    \
     F(u32, id, 1, true)                                                                        \
     F(u64, silent_ms, 2, false) /* since its last probe arrived */

@@ -13,8 +13,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_RISK_SCAN = 83, MSG_ABANDON_NODES = 84, MSG_ABANDONED = 85, CMD_ABANDON_NODES = 247 }; /* of enum msg_type */
-
 /* What is left of a placement group without the lost nodes. */
 enum pg_risk { PG_SAFE, PG_NO_QUORUM, PG_NO_REPLICA };
 

@@ -8,8 +8,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_REPLICATION = 58, CMD_REPLICATION = 248 }; /* of enum msg_type; LEVEL_REPLICATION */
-
 /*
  * The body of both the request and its Raft log entry (CMD_REPLICATION). Repeating it changes nothing. The reply to a dry run is a JSON
  * document with the consequences of the change and the reasons against it. BUSY: there is such a reason. AGAIN: the leader cannot decide

@@ -7,9 +7,6 @@
 
 #include "common/wire/schema.h"
 
-/* of enum msg_type */
-enum { MSG_RETENTION = 49, MSG_RETENTION_GET = 53, MSG_RETENTION_POLICY = 54, CMD_RETENTION_POLICY = 241, CMD_WRITE_ONCE = 242 };
-
 #define RETAIN_MODES ((uint32_t)(RETAIN_GOVERNANCE | RETAIN_COMPLIANCE))
 #define RETAIN_DAY_S UINT64_C(86400)
 #define RETAIN_YEAR_S (365 * RETAIN_DAY_S)

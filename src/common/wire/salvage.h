@@ -15,8 +15,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_SALVAGE_ACCEPT = 120, MSG_CHUNK_SURVEY = 121, CMD_SALVAGE = 216 }; /* of enum msg_type */
-
 /* The operator accepts the restore. BUSY: the comparison is not complete. CHANGED: there has been another restore. */
 #define SALVAGE_ACCEPT_REQ(F, S, L)                                                            \
     F(u32, generation, 1, true) /* of the restore, as the status shows it */                   \

@@ -12,8 +12,6 @@
 
 #include "common/wire/snapshot_diff.h"
 
-enum { MSG_SNAPSHOT_LIST = 25, MSG_SNAPSHOT_SURVEY = 56, CMD_SCHEDULE = 238 }; /* of enum msg_type */
-
 enum every { EVERY_HOUR, EVERY_DAY, EVERY_WEEK, EVERY_MONTH };
 
 /* Lists the snapshots that the `.snapshots` of @dir shows, in order of age. */

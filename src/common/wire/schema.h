@@ -9,6 +9,7 @@
  */
 #pragma once
 
+#include "common/wire/message_types.h"
 #include "common/wire/wire.h"
 
 #define CHUNK_SIZE (1u << 20)
@@ -93,117 +94,6 @@ static inline uint64_t ino_made_in(uint64_t count, uint64_t dir)
 {
     return count | ino_share(dir) << INO_SHARE_SHIFT;
 }
-
-enum msg_type {
-    /* client -> meta leader; reads */
-    MSG_KEEPALIVE = 1,
-    MSG_LEASE_LIST = 2,
-    MSG_LOOKUP = 3,
-    MSG_GETATTR = 4,
-    MSG_READDIR = 5,
-    MSG_READLINK = 6,
-    MSG_STATFS = 7,
-    MSG_GETXATTR = 8,
-    MSG_LISTXATTR = 9,
-    MSG_MAP_GET = 10, /* also store -> leader, and store <-> requester */
-    MSG_FATE = 11,
-    MSG_LEASE_GET_READ = 12, /* S or O: leader's memory only */
-    MSG_LEASE_RELEASE = 13,  /* S or O */
-    MSG_RECALL_ACK = 14,
-    MSG_WHO_LEADS = 15, /* any member answers */
-    MSG_STATUS = 16,    /* any member answers */
-    MSG_FORMAT = 17,
-    MSG_INO_CHECK = 18,
-    MSG_NODE_ADMIN = 19, /* an operator's word about a storage node: one log entry */
-    MSG_LOCK_LOOK = 20, /* what a LOCK would meet now; changes nothing, not even who holds L */
-    MSG_KEY_ADMIN = 21,  /* the keys of clients, and who may speak without one */
-    MSG_USAGE = 22,      /* what is below directories */
-    MSG_SETTINGS = 23,   /* settings of the whole cluster: one log entry */
-    MSG_TRASH_LIST = 24, /* what was removed and is kept */
-    /* 25: schedule.h */
-    MSG_META_CHANGE = 26, /* the metadata group's members */
-    MSG_CHECKPOINT = 27, /* any member answers */
-    MSG_DUMP = 28,       /* a backup of the metadata: the leader begins it, the same member goes on */
-    MSG_LOAD = 29,
-    /* client -> meta leader; mutations: each is one log entry, exactly once by (session, seq), and has a row in namespace/ops.h */
-    MSG_SESSION_OPEN = 30,
-    MSG_SESSION_CLOSE = 31,
-    MSG_MAKE = 32,
-    MSG_LINK = 33,
-    MSG_UNLINK = 34,
-    MSG_RENAME = 35,
-    MSG_SETATTR = 36,
-    MSG_SETXATTR = 37,
-    MSG_REMOVEXATTR = 38,
-    MSG_LEASE_GET_X = 39,
-    MSG_COMMIT = 40, /* sizes, times, reach, release and downgrade of X, for many inodes */
-    MSG_LOCK = 41,     /* one advisory lock: set, removed or looked for (PROTOCOL 9.2) */
-    MSG_LOCK_END = 42, /* the session's locks of one inode are those named, and are the leader's to know from here on */
-    MSG_STREAM = 43,   /* many changes of names and attributes, which the session has answered itself (PROTOCOL 11) */
-    MSG_TRASH = 44,    /* what was removed comes back, or goes for good; how long it is kept */
-    MSG_SNAPSHOT = 45, /* of a directory and all that is below it: made or removed */
-    MSG_CLONE = 46,    /* an empty file gets the data of another (PROTOCOL 16) */
-    MSG_CLONE_TREE = 47, /* a directory with all below it is cloned: begun, or one step more */
-    /* meta leader -> client; notices */
-    MSG_RECALL = 50,
-    MSG_LEADER = 51,
-    /* client -> meta leader; the numbers below 30 are all taken */
-    MSG_QUOTA = 55, /* an operator's word about a quota: one log entry */
-    /* 56: schedule.h; 58: replication.h */
-    /* stores -> meta leader */
-    MSG_STORE_REGISTER = 60,
-    MSG_STORE_BEAT = 61,
-    /* anyone -> store */
-    MSG_WRITE = 70,
-    MSG_READ = 71,
-    MSG_MANIFEST = 72,
-    MSG_SIZE_QUERY = 73,
-    MSG_RECONCILE = 74,
-    MSG_STORE_STATUS = 75,
-    MSG_CHUNK_SEEK = 76,
-    MSG_SCRUB = 79,
-    /* metadata backups (PROTOCOL 17) */
-    MSG_BACKUP = 88,      /* operator -> meta leader */
-    MSG_BACKUP_PUT = 89,  /* meta leader -> store */
-    MSG_BACKUP_LIST = 90, /* rebuild command -> store */
-    MSG_BACKUP_GET = 91,
-    /* between meta members */
-    MSG_RAFT = 100,
-    MSG_RAFT_RAISED = 101, /* the same above LEVEL_RELEASED: programs that know no levels take no notice of it */
-    /* relayed writes */
-    MSG_RELAY = 102,
-    MSG_RECEIPT = 103,
-    /* the shipped metadata log (PROTOCOL 17.6) */
-    MSG_LOG_PUT = 110,  /* meta leader -> store */
-    MSG_LOG_LIST = 111, /* restore commands -> store */
-    MSG_LOG_GET = 112,  /* like BACKUP_GET, for a segment */
-    /* commands that only the leader proposes (log entries beside the mutations): 200 to 249 */
-    CMD_GENESIS = 200,
-    CMD_SESSION_EXPIRE = 201,
-    CMD_REAP = 202,
-    CMD_SIZE_RECOVERED = 203,
-    CMD_RECONCILED = 204,
-    CMD_PG_UPDATE = 205,
-    CMD_STORE_STATE = 206, /* body: store_info; a beat showed that start is durable there, or the state hint */
-    CMD_GC_TRIM = 207,
-    CMD_SESSION_FORGET = 208,
-    CMD_STORE_REGISTER = 209,
-    CMD_TICK = 210, /* nothing but time */
-    CMD_STORE_ADMIN = 211, /* body: node_admin_req */
-    CMD_SNAPSHOT_SWEEP = 213,
-    CMD_MEMBERS = 220, /* in the entry of a Raft configuration, behind it */
-    CMD_LOAD = 230, /* body: load_req */
-    CMD_LEVEL = 231,
-    CMD_KEYS = 232, /* body: cluster_keys */
-    CMD_TRASH = 233, /* the time of these has passed, or room is needed */
-    CMD_SETTINGS = 234, /* body: cluster_settings */
-    CMD_USAGE = 236,
-    CMD_QUOTA = 237, /* body: quota_req */
-    /* 238: schedule.h */
-    CMD_CLONES = 239, /* all stores keep older generations: there may be clones from here on */
-    CMD_RECOVER = 240, /* written by tercet meta recover */
-    CMD_QUOTA_RELEASE = 245, /* body: cmd_reap; deleted files that nobody has open any more (PROTOCOL 15.9); LEVEL_RETENTION */
-};
 
 /* ---- building blocks ------------------------------------------------------------------------------ */
 
@@ -1734,6 +1624,12 @@ WIRE_DECLARE(read_result, READ_RESULT)
     F(u64, map_epoch, 2, false)
 WIRE_DECLARE(read_res, READ_RES)
 
+/*
+ * VERIFY asks a storage node which blocks it holds intact (PROTOCOL 6.12). It has the request and the reply of READ. The node reads the
+ * items with `data` from its disk and checks them, unless it has just done so for the group's last transition, and sends only their
+ * versions. Earlier releases answer with BAD_MESSAGE, and are sent the same request as a READ.
+ */
+
 /* Recovery: what a voter has of a PG, in key order. */
 #define MANIFEST_REQ(F, S, L)                                                                  \
     F(u64, barrier, 1, true)                                                                   \
@@ -1928,6 +1824,8 @@ struct msg_desc {
     const char *name;
     const struct wire_schema *request, *reply, *notice; /* NULL: no such; of a CMD_, request is its body */
     enum right right;
+    bool addressed;    /* The request names a storage node ... */
+    uint32_t store_at; /* ... at this offset. */
 };
 
 /* NULL if unknown. */
@@ -1936,22 +1834,6 @@ const struct msg_desc *msg_find(uint32_t type);
 const char *msg_name(uint32_t type);
 /* The body's schema; NULL: no such message, or it has no body of that kind. */
 const struct wire_schema *schema_of(uint32_t type, enum wire_frame_kind kind);
-/* Room for any request to a store. */
-union store_request {
-    struct write_req write;
-    struct relay_req relay;
-    struct read_req read;
-    struct manifest_req manifest;
-    struct size_query_req size;
-    struct chunk_seek_req seek;
-    struct reconcile_req reconcile;
-    struct scrub_req scrub;
-    struct backup_put_req backup_put;
-    struct backup_get_req backup_get;
-    struct log_put_req log_put;
-    struct map_get_req map;
-    struct status_req status;
-};
 /* Where @body, a request of message @type, names the store it is for; NULL: requests of this type do not. */
 uint64_t *request_store(uint32_t type, void *body);
 /* Every schema, building blocks included: for tests and inspectors. */

@@ -7,8 +7,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_SECRETS = 127 }; /* of enum msg_type */
-
 /* The daemon first reloads its key file. Repeating the request changes nothing. */
 #define SECRETS_REQ(F, S, L)                                                                   \
     F(bin, file, 1, false) /* the new content of the key file; empty: only report */

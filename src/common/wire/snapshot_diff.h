@@ -10,8 +10,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_SNAPSHOT_DIFF = 57 }; /* of enum msg_type */
-
 enum diff_query {
     DIFF_CHANGES = 1,     /* entries that may differ, and one unchanged entry of each inode that may differ */
     DIFF_DIRECTORIES = 2, /* the entries of the directories @inos; a snapshot that does not contain one has none */

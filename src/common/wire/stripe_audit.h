@@ -4,8 +4,6 @@
 
 #include "common/wire/damage.h"
 
-enum { MSG_CHUNK_STRIPES = 144, MSG_STRIPE_AUDIT = 145 }; /* of enum msg_type */
-
 /* A fragment is SILENT if a holder that has not answered, or has a gap, may have it. CORRUPT includes placeholders. */
 enum fragment_health { FRAGMENT_IS_MISSING, FRAGMENT_IS_CORRUPT, FRAGMENT_IS_SILENT, FRAGMENT_IS_INTACT };
 enum stripe_health { STRIPE_IS_LOST, STRIPE_IS_UNAVAILABLE, STRIPE_IS_DEGRADED, STRIPE_IS_INTACT };

@@ -4,16 +4,6 @@
 
 #include "common/wire/schema.h"
 
-enum { /* of enum msg_type */
-    MSG_SEAL = 92,
-    MSG_STRIPE_READ = 93,
-    MSG_FRAGMENT_LIST = 95, /* the rows of a holder group, from the stripe that the request names */
-    MSG_FRAGMENT_PUT = 96,  /* The payload is the fragment. A copy without a payload records a placeholder. */
-    MSG_FRAGMENT_GET = 97,  /* reads the fragment from the disk, and checks it against its hash */
-    MSG_FRAGMENT_DROP = 98,
-    MSG_SPAN_ENCODE = 99,
-};
-
 /* A fragment within its holder group. */
 #define FRAGMENT_ID(F, S, L) \
     F(u64, ino, 1, false) \

@@ -7,8 +7,6 @@
 
 #include "common/wire/schema.h"
 
-enum { MSG_VERSIONING = 48, MSG_VERSION_LIST = 52 }; /* of enum msg_type */
-
 #define VERSION_KEY_MAX 1024U
 #define VERSION_LIST_MAX 1000U
 

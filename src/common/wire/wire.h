@@ -103,7 +103,7 @@ enum wire_frame_kind { WIRE_REQUEST = 0, WIRE_REPLY = 1, WIRE_NOTICE = 2 };
 /* The fixed header, little-endian on the wire, WIRE_HEADER_SIZE bytes. */
 struct wire_header {
     uint8_t kind;       /* enum wire_frame_kind */
-    uint16_t type;      /* enum msg_type (schema.h) */
+    uint16_t type;      /* enum msg_type (message_types.h) */
     uint32_t status;    /* replies: tc_error_to_wire(); body is present only where a message says so, when not 0 */
     uint32_t body_len;
     uint32_t payload_len; /* of the second frame; 0: none */

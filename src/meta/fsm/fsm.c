@@ -298,45 +298,45 @@ static int op_level(struct fsm *f, const struct cmd_level *cmd)
 }
 
 /* clang-format off */
-/*    command             body                applied by */
+/*    command               applied by */
 #define ORDERS(X) \
-    X(MSG_SESSION_OPEN,   session_open_req,   op_session_open) \
-    X(CMD_SESSION_EXPIRE, cmd_sessions,       op_session_expire) \
-    X(CMD_SESSION_FORGET, cmd_sessions,       op_session_forget) \
-    X(CMD_CLIENT_EVICT,   client_req,         op_client_evict) \
-    X(CMD_REAP,           cmd_reap,           op_reap) \
-    X(CMD_SIZE_RECOVERED, cmd_size_recovered, op_size_recovered) \
-    X(CMD_RECONCILED,     cmd_reconciled,     op_reconciled) \
-    X(CMD_PG_UPDATE,      cmd_pg_update,      op_pg_update) \
-    X(CMD_STORE_STATE,    store_info,         op_store_state) \
-    X(CMD_GC_TRIM,        cmd_gc_trim,        op_gc_trim) \
-    X(CMD_MEMBERS,        cmd_members,        op_members) \
-    X(CMD_STORE_REGISTER, store_register_req, op_store_register) \
-    X(MSG_STORE_REGISTER, store_register_req, op_store_register) \
-    X(CMD_ABANDON_NODES,  abandon_nodes,      op_abandon_nodes) \
-    X(CMD_SALVAGE,        cmd_salvage,        op_salvage) \
-    X(CMD_LOSSES,         loss_list,          op_losses) \
-    X(CMD_REPLICATION,    replication_req,    op_replication) \
-    X(CMD_CLASS,          cmd_class,          op_class) \
-    X(CMD_LAYOUTS,        cmd_layouts,        op_layouts) \
-    X(CMD_RECLASSIFY,     empty_msg,          op_reclassify) \
-    X(CMD_STORE_ADMIN,    node_admin_req,     op_store_admin) \
-    X(CMD_LOAD,           load_req,           op_load) \
-    X(CMD_LEVEL,          cmd_level,          op_level) \
-    X(CMD_EVENTS,         cmd_events,         op_events) \
-    X(CMD_KEYS,           cluster_keys,       op_keys) \
-    X(CMD_TRASH,          cmd_trash,          op_trash_due) \
-    X(CMD_SNAPSHOT_SWEEP, cmd_snapshot_sweep, op_snapshot_sweep) \
-    X(CMD_SETTINGS,       cluster_settings,   op_settings) \
-    X(CMD_USAGE,          cmd_usage,          op_usage) \
-    X(CMD_SCHEDULE,       cmd_schedule,       op_schedule) \
-    X(CMD_QUOTA,          quota_req,          op_quota) \
-    X(CMD_QUOTA_RELEASE,  cmd_reap,           op_quota_release) \
-    X(CMD_CLOCK,          clock_req,          op_clock) \
-    X(CMD_RETENTION_POLICY, retention_policy, op_retention_policy) \
-    X(CMD_WRITE_ONCE,     cmd_write_once,     op_write_once) \
-    X(CMD_CLONES,         empty_msg,          op_clones) \
-    X(CMD_RECOVER,        cmd_recover,        op_recover)
+    X(MSG_SESSION_OPEN,     op_session_open) \
+    X(CMD_SESSION_EXPIRE,   op_session_expire) \
+    X(CMD_SESSION_FORGET,   op_session_forget) \
+    X(CMD_CLIENT_EVICT,     op_client_evict) \
+    X(CMD_REAP,             op_reap) \
+    X(CMD_SIZE_RECOVERED,   op_size_recovered) \
+    X(CMD_RECONCILED,       op_reconciled) \
+    X(CMD_PG_UPDATE,        op_pg_update) \
+    X(CMD_STORE_STATE,      op_store_state) \
+    X(CMD_GC_TRIM,          op_gc_trim) \
+    X(CMD_MEMBERS,          op_members) \
+    X(CMD_STORE_REGISTER,   op_store_register) \
+    X(MSG_STORE_REGISTER,   op_store_register) \
+    X(CMD_ABANDON_NODES,    op_abandon_nodes) \
+    X(CMD_SALVAGE,          op_salvage) \
+    X(CMD_LOSSES,           op_losses) \
+    X(CMD_REPLICATION,      op_replication) \
+    X(CMD_CLASS,            op_class) \
+    X(CMD_LAYOUTS,          op_layouts) \
+    X(CMD_RECLASSIFY,       op_reclassify) \
+    X(CMD_STORE_ADMIN,      op_store_admin) \
+    X(CMD_LOAD,             op_load) \
+    X(CMD_LEVEL,            op_level) \
+    X(CMD_EVENTS,           op_events) \
+    X(CMD_KEYS,             op_keys) \
+    X(CMD_TRASH,            op_trash_due) \
+    X(CMD_SNAPSHOT_SWEEP,   op_snapshot_sweep) \
+    X(CMD_SETTINGS,         op_settings) \
+    X(CMD_USAGE,            op_usage) \
+    X(CMD_SCHEDULE,         op_schedule) \
+    X(CMD_QUOTA,            op_quota) \
+    X(CMD_QUOTA_RELEASE,    op_quota_release) \
+    X(CMD_CLOCK,            op_clock) \
+    X(CMD_RETENTION_POLICY, op_retention_policy) \
+    X(CMD_WRITE_ONCE,       op_write_once) \
+    X(CMD_CLONES,           op_clones) \
+    X(CMD_RECOVER,          op_recover)
 /* clang-format on */
 
 static void obey(struct fsm *f, const struct command *cmd)
@@ -344,12 +344,12 @@ static void obey(struct fsm *f, const struct command *cmd)
     struct slice body = slice_of(cmd->body.p, cmd->body.n);
     int r;
 
-#define ORDER_APPLY(type, body_type, apply) \
+#define ORDER_APPLY(type, apply) \
     case type: { \
-        struct body_type o; \
+        type##_body o; \
 \
         step_rename(STEP_ENTRY, strchr(#type, '_') + 1); \
-        r = wire_decode(body, &body_type##_schema, &f->arena, &o); \
+        r = wire_decode(body, schema_of(type, WIRE_REQUEST), &f->arena, &o); \
         f->res->status = r < 0 ? r : apply(f, &o); \
         break; \
     }

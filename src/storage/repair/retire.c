@@ -18,7 +18,6 @@
 #include "storage/repair/retire.h"
 
 #include "common/base/le.h"
-#include "common/wire/verify.h"
 #include "storage/repair/heal_int.h"
 #include "storage/repair/quarantine_blocks.h"
 #include "storage/stripes/stripe_format.h"

@@ -65,7 +65,7 @@ static int supply_blocks(struct fiber *f, void *request)
 {
     struct request *q = request;
     struct storage_server *s = q->s;
-    const struct chunk_id id = q->supply_blocks.chunk;
+    const struct chunk_id id = q->u.supply_blocks.chunk;
     struct supply *x = fiber_alloc(f, sizeof(*x), NULL);
     int r;
 
@@ -76,7 +76,7 @@ static int supply_blocks(struct fiber *f, void *request)
     while ((r = pass(s, x, q->payload)) > 0)
         ;
     scrub_retry(s, &x->key);
-    if (r == 0 && q->supply_blocks.stripes && layout_count(s->map->classes))
+    if (r == 0 && q->u.supply_blocks.stripes && layout_count(s->map->classes))
         supply_span(f, s, id, q->payload);
     if (layout_count(s->map->classes))
         finder_note(s, id.ino, id.index / SPAN_CHUNKS);

@@ -249,7 +249,7 @@ void handle_backup(struct request *q)
         handle_put(b, q);
     else if (q->type == MSG_BACKUP_GET)
         handle_get(b, q);
-    else if (q->s->map && q->s->map->classes && q->backup_list.level < LEVEL_CLASSES)
+    else if (q->s->map && q->s->map->classes && q->u.backup_list.level < LEVEL_CLASSES)
         request_reply(q, -TC_E_VERSION, NULL, NULL, NULL);
     else
         request_reply(q, 0, &backup_list_res_schema, &res, NULL);

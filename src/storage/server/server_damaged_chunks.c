@@ -58,7 +58,7 @@ void handle_damaged_chunks(struct request *q)
     struct storage_server *s = q->s;
     struct chunk_id chunks[ROWS_MAX];
     struct file_gap gaps[ROWS_MAX];
-    struct damaged_chunks_res res = {.chunks.items = chunks, .gaps.items = gaps, .next = q->damaged_chunks};
+    struct damaged_chunks_res res = {.chunks.items = chunks, .gaps.items = gaps, .next = q->u.damaged_chunks};
     int r = !s->map || !s->map->pgs ? -TC_E_NO_MAP : res.next.pg >= s->map->pg_count ? -TC_E_INVAL : 0;
 
     if (r == 0 && (res.next.has_after || find_group(s, &res.next)))

@@ -23,7 +23,7 @@ static int check_replica(const struct storage_server *s, uint64_t pg, uint64_t e
 void handle_digests(struct request *q)
 {
     struct storage_server *s = q->s;
-    const struct digests_req *req = &q->digests;
+    const struct digests_req *req = &q->u.digests;
     const struct work_budget budget = work_budget();
     uint64_t *digests;
 
@@ -71,7 +71,7 @@ static int recent_shares(struct storage_server *s, const struct recent_chunks_re
 void handle_recent_chunks(struct request *q)
 {
     struct storage_server *s = q->s;
-    const struct recent_chunks_req *req = &q->recent_chunks;
+    const struct recent_chunks_req *req = &q->u.recent_chunks;
     struct recent_chunks_res res = {0};
     int r;
 

@@ -43,7 +43,7 @@ static void override_run(struct env_job *j)
     struct storage_server *s = container_of(j, struct storage_server, kind.job);
     struct request *q = s->kind.request;
 
-    q->status = server_dir_other(s) ? -TC_E_WRONG_STORE : record(s, q->disk_kind.kind);
+    q->status = server_dir_other(s) ? -TC_E_WRONG_STORE : record(s, q->u.disk_kind.kind);
 }
 
 static void override_done(struct env_job *j)
@@ -53,7 +53,7 @@ static void override_done(struct env_job *j)
 
     s->busy--;
     if (q->status == 0) {
-        s->kind.current = q->disk_kind.kind;
+        s->kind.current = q->u.disk_kind.kind;
         LOG_INFO("storage", "an operator has set the disk's kind", "node=%u kind=%s", s->cfg.node, disk_kind_name(s->kind.current));
         leader_tell(s);
     }
@@ -64,7 +64,7 @@ void handle_disk_kind(struct request *q)
 {
     struct storage_server *s = q->s;
 
-    if (!is_known(q->disk_kind.kind) || s->kind.request) {
+    if (!is_known(q->u.disk_kind.kind) || s->kind.request) {
         request_reply(q, s->kind.request ? -TC_E_AGAIN : -TC_E_INVAL, NULL, NULL, NULL);
         return;
     }

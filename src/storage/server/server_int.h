@@ -42,7 +42,6 @@
 #include "common/wire/stripes.h"
 #include "common/wire/map.h"
 #include "common/wire/recovery.h"
-#include "common/wire/verify.h"
 #include "common/base/stats.h"
 #include "common/auth/secrets.h"
 #include "storage/chunks/chunk_store.h"
@@ -82,6 +81,39 @@ struct fast_device { /* server_fast_device.c */
     int status, save_status;
 };
 
+/* The body of a request. requests.c checks at compile time that each of its rows has a member of the right type. */
+union store_request {
+    struct write_req write;
+    struct relay_req relay;
+    struct read_req read;
+    struct manifest_req manifest;
+    struct size_query_req size;
+    struct chunk_seek_req seek;
+    struct reconcile_req reconcile;
+    struct scrub_req scrub;
+    struct backup_put_req backup_put;
+    struct backup_get_req backup_get;
+    struct log_put_req log_put;
+    struct map_get_req map;
+    struct status_req status;
+    struct empty_msg empty;
+    struct backup_list_req backup_list;
+    struct secrets_req secrets;
+    struct digests_req digests;
+    struct disk_kind_req disk_kind;
+    struct fragment_req fragment;
+    struct span_encode_req span_encode;
+    struct seal_req seal;
+    struct stripe_read_req stripe_read;
+    struct chunk_survey_req survey;
+    struct damaged_chunks_req damaged_chunks;
+    struct accept_chunks_req accept_chunks;
+    struct supply_blocks_req supply_blocks;
+    struct chunk_stripes_req chunk_stripes;
+    struct stripe_audit_req stripe_audit;
+    struct recent_chunks_req recent_chunks;
+};
+
 struct request {
     struct storage_server *s;
     struct request *prev, *next;
@@ -94,24 +126,7 @@ struct request {
     bool waiting;
     bool writing, fenced; /* a client's WRITE that is queued for the disk; it counts in fenced_writes */
     bool queued, overtaken; /* any WRITE that is queued for the disk; it counts in overtaken_writes */
-    union {
-        union store_request u;
-        struct backup_list_req backup_list;
-        struct secrets_req secrets;
-        struct digests_req digests;
-        struct disk_kind_req disk_kind;
-        struct fragment_req fragment;
-        struct span_encode_req span_encode;
-        struct seal_req seal;
-        struct stripe_read_req stripe_read;
-        struct chunk_survey_req survey;
-        struct damaged_chunks_req damaged_chunks;
-        struct accept_chunks_req accept_chunks;
-        struct supply_blocks_req supply_blocks;
-        struct chunk_stripes_req chunk_stripes;
-        struct stripe_audit_req stripe_audit;
-        struct recent_chunks_req recent_chunks;
-    };
+    union store_request u;
     union {
         struct chunk_write_op write;
         struct chunk_read_op read;

@@ -71,7 +71,7 @@ bool request_allowed(struct request *q)
 void handle_secrets(struct request *q)
 {
     struct secrets_answer a;
-    int r = secrets_serve(q->s->env, &q->secrets, &a);
+    int r = secrets_serve(q->s->env, &q->u.secrets, &a);
 
     request_reply(q, r, &secrets_res_schema, &a.res, NULL);
 }

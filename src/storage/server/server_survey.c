@@ -101,7 +101,7 @@ static void page_read(struct chunk_read_op *op)
 void handle_chunk_survey(struct request *q)
 {
     struct storage_server *s = q->s;
-    const struct chunk_survey_req *req = &q->survey;
+    const struct chunk_survey_req *req = &q->u.survey;
     const struct work_budget budget = work_budget();
     struct page *p;
     int r = 0;

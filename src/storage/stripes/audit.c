@@ -637,7 +637,7 @@ static int serve(struct fiber *f, void *arg)
     int r;
 
     q->s->stripes->audits++;
-    r = q->type == MSG_CHUNK_STRIPES ? chunk_stripes(f, q->s, &q->chunk_stripes, res) : stripe_audit(f, q->s, &q->stripe_audit, res);
+    r = q->type == MSG_CHUNK_STRIPES ? chunk_stripes(f, q->s, &q->u.chunk_stripes, res) : stripe_audit(f, q->s, &q->u.stripe_audit, res);
     q->s->stripes->audits--;
     request_reply(q, r, r == 0 ? schema_of(q->type, WIRE_REPLY) : NULL, res, NULL);
     return 0;
@@ -645,7 +645,7 @@ static int serve(struct fiber *f, void *arg)
 
 void handle_stripe_audit(struct request *q)
 {
-    if (request_admit(q, 0, 0, q->type == MSG_CHUNK_STRIPES ? q->chunk_stripes.barrier : q->stripe_audit.barrier))
+    if (request_admit(q, 0, 0, q->type == MSG_CHUNK_STRIPES ? q->u.chunk_stripes.barrier : q->u.stripe_audit.barrier))
         return;
     if (q->s->stripes->audits >= AUDITS_MAX || fiber_start(&q->s->fibers, serve, q) < 0)
         request_reply(q, -TC_E_BACKPRESSURE, NULL, NULL, NULL);

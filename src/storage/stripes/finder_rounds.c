@@ -129,7 +129,7 @@ static bool is_repeated(const struct finder *d, const struct request *q)
 
 void handle_span_encode(struct request *q)
 {
-    const struct span_encode_req *req = &q->span_encode;
+    const struct span_encode_req *req = &q->u.span_encode;
     struct finder *d = q->s->stripes->finder;
     struct chunk_store_stats st;
 

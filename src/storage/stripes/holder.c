@@ -268,14 +268,14 @@ static int serve_request(struct fiber *f, void *arg)
     struct request *q = arg;
     struct stripes *st = q->s->stripes;
     const uint32_t bytes = q->payload ? q->payload->len : 0;
-    const bool returns_data = q->type == MSG_FRAGMENT_GET && !(q->fragment.flags & FRAGMENT_CONFIRM);
+    const bool returns_data = q->type == MSG_FRAGMENT_GET && !(q->u.fragment.flags & FRAGMENT_CONFIRM);
     struct buf *data = q->payload;
     struct fragment_res res;
     int r;
 
     st->serving++;
     st->serving_bytes += bytes;
-    r = holder_serve(f, q->s, q->type, &q->fragment, &data, &res);
+    r = holder_serve(f, q->s, q->type, &q->u.fragment, &data, &res);
     st->serving--;
     st->serving_bytes -= bytes;
     if (r < 0)
@@ -298,11 +298,11 @@ static bool has_memory_for(const struct request *q)
 
 void handle_fragment(struct request *q)
 {
-    if (q->type == MSG_FRAGMENT_GET && q->fragment.count) {
+    if (q->type == MSG_FRAGMENT_GET && q->u.fragment.count) {
         handle_fragment_range(q);
         return;
     }
-    if (request_admit(q, 0, 0, TC_RULE(MAP_FIRST) ? q->fragment.barrier : 0) || (q->type == MSG_FRAGMENT_GET && !request_turn(q)))
+    if (request_admit(q, 0, 0, TC_RULE(MAP_FIRST) ? q->u.fragment.barrier : 0) || (q->type == MSG_FRAGMENT_GET && !request_turn(q)))
         return;
     if (!has_memory_for(q)) {
         request_reply(q, -TC_E_BACKPRESSURE, NULL, NULL, NULL);

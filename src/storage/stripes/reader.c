@@ -117,23 +117,23 @@ static int serve_range(struct fiber *f, void *arg)
     int r;
 
     share->requests++;
-    read_share_claim(f, q->s, share, (uint64_t)q->fragment.count * BLOCK_SIZE);
-    r = holder_read_range(f, q->s, &q->fragment, &data, &res);
+    read_share_claim(f, q->s, share, (uint64_t)q->u.fragment.count * BLOCK_SIZE);
+    r = holder_read_range(f, q->s, &q->u.fragment, &data, &res);
     share->requests--;
-    reply_data(q, r, &fragment_res_schema, &res, q->fragment.flags & FRAGMENT_CONFIRM ? NULL : data);
+    reply_data(q, r, &fragment_res_schema, &res, q->u.fragment.flags & FRAGMENT_CONFIRM ? NULL : data);
     return 0;
 }
 
 /* A fragment never changes, so no map matters here. */
 void handle_fragment_range(struct request *q)
 {
-    start_serving(q, &q->s->stripes->reader->ranges, q->fragment.first, q->fragment.count, serve_range);
+    start_serving(q, &q->s->stripes->reader->ranges, q->u.fragment.first, q->u.fragment.count, serve_range);
 }
 
 static int serve_stripe_read(struct fiber *f, void *arg)
 {
     struct request *q = arg;
-    const struct stripe_read_req *req = &q->stripe_read;
+    const struct stripe_read_req *req = &q->u.stripe_read;
     struct read_share *share = &q->s->stripes->reader->assembly;
     struct chunk_block *blocks = fiber_alloc(f, req->count * sizeof(*blocks), NULL);
     struct stub_read rd = {.ino = req->ino, .index = req->index, .first = req->first, .count = req->count, .blocks = blocks};
@@ -152,7 +152,7 @@ static int serve_stripe_read(struct fiber *f, void *arg)
 
 void handle_stripe_read(struct request *q)
 {
-    const struct stripe_read_req *req = &q->stripe_read;
+    const struct stripe_read_req *req = &q->u.stripe_read;
     struct chunk_store_stats st;
 
     if (request_admit(q, req->session, req->incarnation, req->barrier))

@@ -30,7 +30,7 @@ static int serve_request(struct fiber *f, void *arg)
     int status;
 
     q->s->stripes->sealing++;
-    status = serve(f, q->s, &q->seal);
+    status = serve(f, q->s, &q->u.seal);
     q->s->stripes->sealing--;
     request_reply(q, status, NULL, NULL, NULL);
     return 0;
@@ -38,7 +38,7 @@ static int serve_request(struct fiber *f, void *arg)
 
 void handle_seal(struct request *q)
 {
-    if (request_admit(q, 0, 0, TC_RULE(MAP_FIRST) ? q->seal.barrier : 0))
+    if (request_admit(q, 0, 0, TC_RULE(MAP_FIRST) ? q->u.seal.barrier : 0))
         return;
     if (q->s->stripes->sealing >= SEALING_MAX || fiber_start(&q->s->fibers, serve_request, q) < 0)
         request_reply(q, -TC_E_BACKPRESSURE, NULL, NULL, NULL);
