@@ -71,6 +71,7 @@ storage_lib = static_library('tc_storage', files(
   'rescue/rescue_fragments.c',
   'rescue/rescue_replicas.c',
   'rescue/rescue_save.c',
+  'server/requests.c',
   'server/server.c',
   'server/server_aside.c',
   'server/server_backup.c',

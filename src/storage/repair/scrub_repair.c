@@ -526,7 +526,7 @@ static void accept_chunk(struct storage_server *s, const struct chunk_id *id)
 void handle_accept_chunks(struct request *q)
 {
     const struct accept_chunks_req *req = &q->u.accept_chunks;
-    int r = !q->s->map || !q->s->map->pgs ? -TC_E_NO_MAP : req->chunks.n > ACCEPT_CHUNKS_MAX ? -TC_E_INVAL : 0;
+    int r = req->chunks.n > ACCEPT_CHUNKS_MAX ? -TC_E_INVAL : 0;
 
     for (uint32_t i = 0; r == 0 && i < req->chunks.n; i++)
         accept_chunk(q->s, &req->chunks.items[i]);

@@ -208,65 +208,6 @@ static void dispatch_fire(struct env_timer *t)
 
 /* ---- taking in --------------------------------------------------------------------------------------------- */
 
-static const struct wire_schema *request_schema(uint16_t type)
-{
-    switch (type) {
-    case MSG_WRITE:
-        return &write_req_schema;
-    case MSG_READ:
-    case MSG_VERIFY:
-        return &read_req_schema;
-    case MSG_MANIFEST:
-        return &manifest_req_schema;
-    case MSG_SIZE_QUERY:
-        return &size_query_req_schema;
-    case MSG_CHUNK_SEEK:
-        return &chunk_seek_req_schema;
-    case MSG_RECONCILE:
-        return &reconcile_req_schema;
-    case MSG_MAP_GET:
-        return &map_get_req_schema;
-    case MSG_SECRETS:
-        return &secrets_req_schema;
-    case MSG_STORE_STATUS:
-        return &status_req_schema;
-    case MSG_SCRUB:
-        return &scrub_req_schema;
-    case MSG_ACCEPT_CHUNKS:
-    case MSG_SUPPLY_BLOCKS:
-    case MSG_CHUNK_STRIPES:
-    case MSG_STRIPE_AUDIT:
-    case MSG_CHUNK_SURVEY:
-    case MSG_DAMAGED_CHUNKS:
-    case MSG_DIGESTS:
-    case MSG_DISK_KIND:
-    case MSG_FRAGMENT_LIST:
-    case MSG_SEAL:
-    case MSG_FRAGMENT_PUT:
-    case MSG_FRAGMENT_GET:
-    case MSG_FRAGMENT_DROP:
-    case MSG_SPAN_ENCODE:
-    case MSG_RECENT_CHUNKS:
-    case MSG_RELAY:
-    case MSG_STRIPE_READ:
-    case MSG_BACKUP_PUT:
-    case MSG_BACKUP_LIST:
-    case MSG_BACKUP_GET:
-    case MSG_LOG_PUT:
-    case MSG_LOG_LIST:
-    case MSG_LOG_GET:
-        return schema_of(type, WIRE_REQUEST);
-    default:
-        return NULL;
-    }
-}
-
-void request_dispatch(struct request *q)
-{
-    if (request_allowed(q))
-        handle_data(q);
-}
-
 /* It is for a store that was at this address, or is to be: this one has no vote of that one's (PROTOCOL 6.1). */
 static bool for_another(struct request *q)
 {
@@ -307,7 +248,7 @@ static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *paylo
         LOG_WARN("storage", "dropped a malformed message", "len=%u", head->len);
         return;
     }
-    schema = request_schema(h.type);
+    schema = request_is_served(h.type) ? schema_of(h.type, WIRE_REQUEST) : NULL;
     if (!schema || h.payload_len != (payload ? payload->len : 0)) {
         refuse(s, peer, &h, -TC_E_BAD_MESSAGE);
         return;

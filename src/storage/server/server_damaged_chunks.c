@@ -59,7 +59,7 @@ void handle_damaged_chunks(struct request *q)
     struct chunk_id chunks[ROWS_MAX];
     struct file_gap gaps[ROWS_MAX];
     struct damaged_chunks_res res = {.chunks.items = chunks, .gaps.items = gaps, .next = q->u.damaged_chunks};
-    int r = !s->map || !s->map->pgs ? -TC_E_NO_MAP : res.next.pg >= s->map->pg_count ? -TC_E_INVAL : 0;
+    int r = res.next.pg >= s->map->pg_count ? -TC_E_INVAL : 0;
 
     if (r == 0 && (res.next.has_after || find_group(s, &res.next)))
         r = list_page(s, &res);

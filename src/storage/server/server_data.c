@@ -26,35 +26,6 @@
 
 /* ---- admission ------------------------------------------------------------------------------------------- */
 
-/* 0: go on. 1: answered, or waiting for a map. */
-int request_admit(struct request *q, uint64_t session, uint32_t incarnation, uint64_t barrier)
-{
-    struct storage_server *s = q->s;
-    uint64_t have = s->map ? s->map->epoch : 0;
-
-    if ((have < barrier && TC_RULE(BARRIER)) || !have) {
-        request_wait_map(q, MAX(barrier, 1));
-        return 1;
-    }
-    if (!s->map->pgs) {
-        request_reply(q, -TC_E_NO_MAP, NULL, NULL, NULL);
-        return 1;
-    }
-    if (session && TC_RULE(FENCING) && map_session_dead(s->map, session, incarnation)) {
-        request_reply(q, -TC_E_FENCED, NULL, NULL, NULL);
-        return 1;
-    }
-    if (!session && s->fenced_writes && q->type != MSG_WRITE) { /* Recovery would miss what those writes are about to store. */
-        request_wait_map(q, have);
-        return 1;
-    }
-    if (session) {
-        q->begun = q->begun ? q->begun : env_now(s->env);
-        pace_client(&s->pace, env_now(s->env));
-    }
-    return 0;
-}
-
 /* Is an item at this PG and epoch to be served now? *ret_wait: a newer map is needed to know. */
 static int check_pg(struct storage_server *s, uint64_t pg, uint64_t epoch, bool write, bool peer, bool *ret_wait)
 {
@@ -197,7 +168,7 @@ static uint32_t wait_for_migration(struct request *q, struct write_result *resul
     return 0;
 }
 
-static void handle_write(struct request *q)
+void handle_write(struct request *q)
 {
     struct storage_server *s = q->s;
     const struct write_req *req = &q->u.write;
@@ -206,8 +177,6 @@ static void handle_write(struct request *q)
     bool wait = false;
     uint32_t k = 0;
 
-    if (request_admit(q, req->session, req->incarnation, req->barrier))
-        return;
     if (req->items.n > ITEMS_MAX) {
         request_reply(q, -TC_E_LIMIT, NULL, NULL, NULL);
         return;
@@ -351,7 +320,7 @@ static bool reads_data(const struct request *q, const struct read_item *it)
 }
 
 /* Also serves VERIFY (verify.h in common/wire). */
-static void handle_read(struct request *q)
+void handle_read(struct request *q)
 {
     struct storage_server *s = q->s;
     const struct read_req *req = &q->u.read;
@@ -360,8 +329,6 @@ static void handle_read(struct request *q)
     bool wait = false;
     uint32_t k = 0;
 
-    if (request_admit(q, req->session, req->incarnation, req->barrier))
-        return;
     for (uint32_t i = 0; i < req->items.n; i++)
         blocks += reads_data(q, &req->items.items[i]) ? req->items.items[i].count : 0;
     if (blocks && !read_fits(q, blocks)) {
@@ -433,7 +400,7 @@ static int list_file_gaps(struct request *q, struct manifest_res *res)
     return res->partial && !req->partial && TC_RULE(INDEX_GAP) ? -TC_E_UNKNOWN_BLOCK : 0;
 }
 
-static void handle_manifest(struct request *q)
+void handle_manifest(struct request *q)
 {
     struct storage_server *s = q->s;
     const struct manifest_req *req = &q->u.manifest;
@@ -445,8 +412,6 @@ static void handle_manifest(struct request *q)
     bool wait = false;
     int r;
 
-    if (request_admit(q, 0, 0, req->barrier))
-        return;
     r = check_pg(s, req->pg, req->pg_epoch, false, true, &wait);
     if (wait && (!q->deadline || env_now(s->env) < q->deadline)) {
         request_wait_map(q, s->map->epoch + 1);
@@ -477,7 +442,7 @@ static void handle_manifest(struct request *q)
 
 /* ---- MAP_GET, STORE_STATUS -------------------------------------------------------------------------------------- */
 
-static void handle_map_get(struct request *q)
+void handle_map_get(struct request *q)
 {
     struct storage_server *s = q->s;
     struct cluster_map same = {.epoch = q->u.map.have, .n = 1, .w = 1, .r = 1, .pg_count = 1};
@@ -498,7 +463,7 @@ static void handle_map_get(struct request *q)
     }
 }
 
-static void handle_status(struct request *q)
+void handle_status(struct request *q)
 {
     struct storage_server *s = q->s;
     struct chunk_store_stats st;
@@ -522,94 +487,4 @@ static void handle_status(struct request *q)
     res.json = wire_str_of(json);
     request_reply(q, 0, &status_res_schema, &res, NULL);
     free(json);
-}
-
-void handle_data(struct request *q)
-{
-    switch (q->type) {
-    case MSG_WRITE:
-        handle_write(q);
-        return;
-    case MSG_RELAY:
-        handle_relay(q);
-        return;
-    case MSG_READ:
-    case MSG_VERIFY:
-        handle_read(q);
-        return;
-    case MSG_STRIPE_READ:
-        handle_stripe_read(q);
-        return;
-    case MSG_MANIFEST:
-        handle_manifest(q);
-        return;
-    case MSG_DAMAGED_CHUNKS:
-        handle_damaged_chunks(q);
-        return;
-    case MSG_ACCEPT_CHUNKS:
-        handle_accept_chunks(q);
-        return;
-    case MSG_SUPPLY_BLOCKS:
-        handle_supply_blocks(q);
-        return;
-    case MSG_CHUNK_STRIPES:
-    case MSG_STRIPE_AUDIT:
-        handle_stripe_audit(q);
-        return;
-    case MSG_CHUNK_SURVEY:
-        handle_chunk_survey(q);
-        return;
-    case MSG_DIGESTS:
-        handle_digests(q);
-        return;
-    case MSG_RECENT_CHUNKS:
-        handle_recent_chunks(q);
-        return;
-    case MSG_SIZE_QUERY:
-        handle_size_query(q);
-        return;
-    case MSG_CHUNK_SEEK:
-        handle_chunk_seek(q);
-        return;
-    case MSG_RECONCILE:
-        handle_reconcile(q);
-        return;
-    case MSG_MAP_GET:
-        handle_map_get(q);
-        return;
-    case MSG_SECRETS:
-        handle_secrets(q);
-        return;
-    case MSG_DISK_KIND:
-        handle_disk_kind(q);
-        return;
-    case MSG_SEAL:
-        handle_seal(q);
-        return;
-    case MSG_FRAGMENT_LIST:
-    case MSG_FRAGMENT_PUT:
-    case MSG_FRAGMENT_GET:
-    case MSG_FRAGMENT_DROP:
-        handle_fragment(q);
-        return;
-    case MSG_SPAN_ENCODE:
-        handle_span_encode(q);
-        return;
-    case MSG_SCRUB:
-        handle_scrub(q);
-        return;
-    case MSG_BACKUP_PUT:
-    case MSG_BACKUP_LIST:
-    case MSG_BACKUP_GET:
-        handle_backup(q);
-        return;
-    case MSG_LOG_PUT:
-    case MSG_LOG_LIST:
-    case MSG_LOG_GET:
-        handle_log(q);
-        return;
-    default:
-        handle_status(q);
-        return;
-    }
 }

@@ -27,8 +27,6 @@ void handle_digests(struct request *q)
     const struct work_budget budget = work_budget();
     uint64_t *digests;
 
-    if (request_admit(q, 0, 0, req->barrier))
-        return;
     if (req->pgs.n > DIGESTS_MAX || req->epochs.n != req->pgs.n) {
         request_reply(q, req->pgs.n > DIGESTS_MAX ? -TC_E_LIMIT : -TC_E_INVAL, NULL, NULL, NULL);
         return;
@@ -75,8 +73,6 @@ void handle_recent_chunks(struct request *q)
     struct recent_chunks_res res = {0};
     int r;
 
-    if (request_admit(q, 0, 0, req->barrier))
-        return;
     r = MAX(req->max, req->chunks.n) > RECENT_CHUNKS_MAX ? -TC_E_LIMIT : check_replica(s, req->pg, req->pg_epoch);
     if (r == 0) {
         res.chunks.items = q->items = tc_calloc(req->max + req->chunks.n + 1, sizeof(struct chunk_share));

@@ -2,7 +2,8 @@
 /*
  * What the files of the storage server share.
  *
- *   server.c        opening, closing, the port, dispatch
+ *   server.c        opening, closing, the port
+ *   requests.c      the table of requests, with their handlers and preconditions
  *   server_data.c   WRITE, READ, MANIFEST, MAP_GET, STORE_STATUS
  *   server_digests.c  DIGESTS, RECENT_CHUNKS
  *   server_survey.c  CHUNK_SURVEY
@@ -307,7 +308,6 @@ void server_damaged(struct storage_server *s, const char *why);
 /* Takes @payload. */
 void request_reply(struct request *q, int status, const struct wire_schema *schema, const void *body, struct buf *payload);
 void request_free(struct request *q); /* in place of a reply, for a request that expects none */
-void request_dispatch(struct request *q);
 /* A peer's read of data: false: it waits for its turn, and is dispatched again. */
 bool request_turn(struct request *q);
 /* Waits until the map is at least @epoch, then is dispatched again; answered STALE_MAP if that takes too long. */
@@ -316,6 +316,11 @@ bool requests_waiting(const struct storage_server *s);
 void requests_map_changed(struct storage_server *s);
 /* The link to a peer store; NULL: the map does not know it. */
 struct rpc_link *server_peer(struct storage_server *s, uint64_t store);
+
+/* requests.c */
+bool request_is_served(uint16_t type);
+/* Checks the sender's rights and the request's precondition, and calls its handler. A request that has waited comes here again. */
+void request_dispatch(struct request *q);
 
 /* server_metrics.c */
 void counts_served(struct storage_server *s, enum pace_kind kind, uint64_t ns, uint64_t bytes);
@@ -384,9 +389,11 @@ bool joined_has_leftovers(const struct storage_server *s, uint64_t pg);
 void joined_kick(struct storage_server *s); /* shed[] changed */
 
 /* server_data.c */
-void handle_data(struct request *q);
-/* 0: go on with it. Else it was answered, or waits for the map. */
-int request_admit(struct request *q, uint64_t session, uint32_t incarnation, uint64_t barrier);
+void handle_write(struct request *q);
+void handle_read(struct request *q);
+void handle_manifest(struct request *q);
+void handle_map_get(struct request *q);
+void handle_status(struct request *q);
 /* Updates overtaken_writes. Call this with each new map, before recovery sees it. */
 void writes_note_overtaken(struct storage_server *s);
 

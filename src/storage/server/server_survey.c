@@ -106,8 +106,6 @@ void handle_chunk_survey(struct request *q)
     struct page *p;
     int r = 0;
 
-    if (request_admit(q, 0, 0, req->barrier))
-        return;
     if (!req->below || !req->from || req->pg_to > s->map->pg_count || req->at.pg >= req->pg_to || req->pg_to - req->at.pg > SURVEY_PGS_MAX)
         r = -TC_E_INVAL;
     p = q->items = tc_calloc(1, sizeof(*p));

@@ -118,8 +118,6 @@ void handle_size_query(struct request *q)
 {
     const struct size_query_req *req = &q->u.size;
 
-    if (request_admit(q, 0, 0, req->barrier))
-        return;
     if (chunk_store_file_has_gap(q->s->cs, req->ino)) /* as for a placeholder in size_of_chunk() */
         q->status = -TC_E_UNKNOWN_BLOCK;
     if (!gap_hides(q->s, req->ino, 0, req->chunks)) {
@@ -165,8 +163,6 @@ static void seek_step(struct env_timer *t)
 
 void handle_chunk_seek(struct request *q)
 {
-    if (request_admit(q, 0, 0, q->u.seek.barrier))
-        return;
     q->timer.fn = seek_step;
     seek_step(&q->timer);
 }
@@ -206,8 +202,6 @@ static void reconcile_step(struct request *q)
 
 void handle_reconcile(struct request *q)
 {
-    if (request_admit(q, 0, 0, q->u.reconcile.barrier))
-        return;
     if (q->u.reconcile.indexes.n > RECONCILE_MAX) {
         request_reply(q, -TC_E_LIMIT, NULL, NULL, NULL);
         return;

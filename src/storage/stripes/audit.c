@@ -645,8 +645,6 @@ static int serve(struct fiber *f, void *arg)
 
 void handle_stripe_audit(struct request *q)
 {
-    if (request_admit(q, 0, 0, q->type == MSG_CHUNK_STRIPES ? q->u.chunk_stripes.barrier : q->u.stripe_audit.barrier))
-        return;
     if (q->s->stripes->audits >= AUDITS_MAX || fiber_start(&q->s->fibers, serve, q) < 0)
         request_reply(q, -TC_E_BACKPRESSURE, NULL, NULL, NULL);
 }

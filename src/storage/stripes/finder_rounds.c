@@ -133,8 +133,6 @@ void handle_span_encode(struct request *q)
     struct finder *d = q->s->stripes->finder;
     struct chunk_store_stats st;
 
-    if (request_admit(q, 0, 0, req->barrier))
-        return;
     chunk_store_stats(q->s->cs, &st);
     if (st.disk_error) { /* On a hung disk a round never ends, and its sender has no deadline. */
         request_reply(q, -TC_E_IO, NULL, NULL, NULL);

@@ -302,7 +302,7 @@ void handle_fragment(struct request *q)
         handle_fragment_range(q);
         return;
     }
-    if (request_admit(q, 0, 0, TC_RULE(MAP_FIRST) ? q->u.fragment.barrier : 0) || (q->type == MSG_FRAGMENT_GET && !request_turn(q)))
+    if (q->type == MSG_FRAGMENT_GET && !request_turn(q))
         return;
     if (!has_memory_for(q)) {
         request_reply(q, -TC_E_BACKPRESSURE, NULL, NULL, NULL);

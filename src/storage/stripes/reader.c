@@ -155,8 +155,6 @@ void handle_stripe_read(struct request *q)
     const struct stripe_read_req *req = &q->u.stripe_read;
     struct chunk_store_stats st;
 
-    if (request_admit(q, req->session, req->incarnation, req->barrier))
-        return;
     chunk_store_stats(q->s->cs, &st);
     if (st.disk_error) /* This node would wait for its own disk, but any other can decode instead. */
         request_reply(q, -TC_E_IO, NULL, NULL, NULL);

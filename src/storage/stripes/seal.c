@@ -38,8 +38,6 @@ static int serve_request(struct fiber *f, void *arg)
 
 void handle_seal(struct request *q)
 {
-    if (request_admit(q, 0, 0, TC_RULE(MAP_FIRST) ? q->u.seal.barrier : 0))
-        return;
     if (q->s->stripes->sealing >= SEALING_MAX || fiber_start(&q->s->fibers, serve_request, q) < 0)
         request_reply(q, -TC_E_BACKPRESSURE, NULL, NULL, NULL);
 }
