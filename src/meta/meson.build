@@ -192,6 +192,7 @@ meta_server_sources = files(
   'retention/server_retention.c',
   'server/lease_queue.c',
   'server/leases.c',
+  'server/requests.c',
   'server/server.c',
   'server/server_anywhere.c',
   'server/server_applied.c',

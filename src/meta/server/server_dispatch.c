@@ -6,32 +6,13 @@
  * unsure, are held and dispatched when it is ready; they are redirected when it stops to lead. A request at the bottom of a deep tree is
  * also held while the leader reads its ancestors.
  */
-#include "common/wire/class_notices.h"
-#include "meta/server/server_expiry.h"
-#include "meta/class/class.h"
-#include "meta/owners/owners.h"
-#include "meta/retention/retention.h"
-#include "meta/server/server_internal.h"
+#include "meta/server/requests.h"
 
 #include "common/base/steps.h"
-#include "common/wire/snapshot_diff.h"
-#include "common/wire/notify.h"
-#include "common/wire/probes.h"
-#include "common/wire/schedule.h"
-#include "common/wire/poll_sizes.h"
-#include "meta/replica/replica_probes.h"
-#include "meta/nodes/losses.h"
-#include "meta/nodes/server_abandon.h"
-#include "meta/server/server_backup.h"
-#include "meta/snapshot/files_of.h"
-#include "meta/snapshot/history_list.h"
-#include "meta/clients/server_clients.h"
 #include "meta/backup/server_history.h"
-#include "meta/status/server_notify.h"
-#include "meta/nodes/server_replication.h"
-#include "meta/nodes/server_salvage.h"
-#include "meta/sharing/server_size_polling.h"
-#include "meta/versions/versions.h"
+#include "meta/clients/server_clients.h"
+#include "meta/nodes/server_abandon.h"
+#include "meta/replica/replica_probes.h"
 
 /* ---- replies ---- */
 
@@ -174,136 +155,6 @@ void server_announce(struct meta_server *s)
     buf_unref(b);
 }
 
-static void dispatch_leader(struct meta_server *s, struct request *q)
-{
-    events_command(s, q);
-    switch (q->type) {
-    case MSG_EVENTS:
-        events_request(s, q);
-        break;
-    case MSG_KEEPALIVE:
-        keepalive(s, q);
-        break;
-    case MSG_LEASE_LIST:
-        leases_list(s, q);
-        break;
-    case MSG_LEASE_RELEASE:
-        lease_release_msg(s, q);
-        break;
-    case MSG_RECALL_ACK:
-        recall_ack(s, q);
-        break;
-    case MSG_STORE_REGISTER:
-        store_register(s, q);
-        break;
-    case MSG_NODE_ADMIN:
-        node_admin(s, q);
-        break;
-    case MSG_ABANDON_NODES:
-        abandon_request(s, q);
-        break;
-    case MSG_SALVAGE_ACCEPT:
-        salvage_accept_request(s, q);
-        break;
-    case MSG_LOSSES:
-    case MSG_LOSSES_ACKNOWLEDGE:
-        losses_request(s, q);
-        break;
-    case MSG_STORE_BEAT:
-        store_beat(s, q);
-        break;
-    case MSG_META_CHANGE:
-        members_change(s, q);
-        break;
-    case MSG_SETTINGS:
-        settings_change(s, q);
-        break;
-    case MSG_RETENTION_GET:
-        retention_get_request(s, q);
-        break;
-    case MSG_RETENTION_POLICY:
-        retention_policy_request(s, q);
-        break;
-    case MSG_CLASS:
-        class_request(s, q);
-        break;
-    case MSG_CLASS_PREVIEW:
-        class_preview_request(s, q);
-        break;
-    case MSG_CLASS_NOTICES:
-        class_notices_request(s, q);
-        break;
-    case MSG_REPLICATION:
-        replication_request(s, q);
-        break;
-    case MSG_QUOTA:
-        quota_request(s, q);
-        break;
-    case MSG_USAGE:
-        usage_request(s, q);
-        break;
-    case MSG_KEY_ADMIN:
-        key_admin(s, q);
-        break;
-    case MSG_DUMP:
-        dump_request(s, q);
-        break;
-    case MSG_BACKUP:
-        backups_request(s, q);
-        break;
-    case MSG_LOAD:
-        load_request(s, q);
-        break;
-    case MSG_STREAM:
-        stream_request(s, q);
-        break;
-    case MSG_POLL_SIZES:
-        sizes_request(s, q);
-        break;
-    case MSG_CLOCK:
-        clock_request(s, q);
-        break;
-    case MSG_CLOCK_CHANGE:
-        clock_change_request(s, q);
-        break;
-    case MSG_CLIENT_LIST:
-        client_list_request(s, q);
-        break;
-    case MSG_CLIENT_EVICT:
-        client_evict_request(s, q);
-        break;
-    case MSG_EVICT_PROGRESS:
-        evict_progress_request(s, q);
-        break;
-    case MSG_OWNER_GET:
-        owner_get_request(s, q);
-        break;
-    case MSG_OWNER_DRAIN:
-        owner_drain_request(s, q);
-        break;
-    case MSG_TRASH_LIST:
-        trash_list(s, q);
-        break;
-    case MSG_VERSION_LIST:
-        version_list_request(s, q);
-        break;
-    case MSG_HISTORY_LIST:
-        history_list_request(s, q);
-        break;
-    case MSG_SNAPSHOT_SURVEY:
-        survey_request(s, q);
-        break;
-    case MSG_SNAPSHOT_DIFF:
-        snapshot_diff_request(s, q);
-        break;
-    default:
-        if (type_is_mutation(q->type))
-            mutation_receive(s, q);
-        else
-            read_request(s, q);
-    }
-}
-
 static bool has_ctx(const struct wire_schema *schema)
 {
     return schema->n_fields && schema->fields[0].kind == WIRE_SUB && schema->fields[0].sub == &req_ctx_schema;
@@ -327,45 +178,12 @@ static bool ancestors_hold(struct meta_server *s, const struct request *q, struc
 static void dispatch_request(struct meta_server *s, const struct wire_header *h, struct request *q, struct buf *head,
                              struct buf *payload)
 {
-    switch (q->type) {
-    case MSG_STATUS:
-        status_request(s, q);
+    const struct request_kind *kind = request_kind(q->type);
+
+    /* A dump that has begun continues on this server, whichever is the leader now. */
+    if (kind->needs == NEEDS_NOTHING || (q->type == MSG_DUMP && ((const struct dump_req *)q->msg)->id)) {
+        kind->handler(s, q);
         return;
-    case MSG_SECRETS:
-        keys_secrets_request(s, q);
-        return;
-    case MSG_NOTIFY_SYNC:
-        notify_sync_request(s, q);
-        return;
-    case MSG_NOTIFY_TEST:
-        notify_test_request(s, q);
-        return;
-    case MSG_WHO_LEADS:
-        who_leads(s, q);
-        return;
-    case MSG_FORMAT:
-        format_request(s, q);
-        return;
-    case MSG_SCRUB:
-        check_request(s, q);
-        return;
-    case MSG_FILES_OF:
-        files_of_request(s, q);
-        return;
-    case MSG_RISK_SCAN:
-        risk_scan_request(s, q);
-        return;
-    case MSG_CHECKPOINT:
-        checkpoint_request(s, q);
-        return;
-    case MSG_DUMP:
-        if (((const struct dump_req *)q->msg)->id) { /* it goes on here, whoever leads now */
-            dump_request(s, q);
-            return;
-        }
-        break;
-    default:
-        break;
     }
     if (!replica_formatted(s->replica) || !s->fsm || (fsm_loading(s->fsm) && q->type != MSG_LOAD)) {
         server_reply(s, q->peer, q->id, q->type, -TC_E_NO_GENESIS, NULL, NULL);
@@ -393,8 +211,13 @@ static void dispatch_request(struct meta_server *s, const struct wire_header *h,
     }
     if ((q->ctx || q->type == MSG_SESSION_OPEN) && abandon_quiesces(s))
         return; /* the client asks again */
-    if (!evict_refuses(s, q) && !stream_holds(s, q, head, payload) && !ancestors_hold(s, q, head, payload))
-        dispatch_leader(s, q);
+    if (evict_refuses(s, q) || stream_holds(s, q, head, payload) || ancestors_hold(s, q, head, payload))
+        return;
+    events_command(s, q);
+    if (kind->needs == NEEDS_COMMITTED)
+        read_request(s, q);
+    else
+        kind->handler(s, q);
 }
 
 static void bad_message(struct meta_server *s, uint64_t peer, const struct wire_header *h, int err)
@@ -403,16 +226,6 @@ static void bad_message(struct meta_server *s, uint64_t peer, const struct wire_
     LOG_WARN("meta", "rejected a message", "type=%s error=\"%s\"", msg_name(h->type), tc_strerror(err));
     if (h->kind == WIRE_REQUEST)
         server_reply(s, peer, h->id, h->type, err, NULL, NULL);
-}
-
-static bool for_storage_nodes(uint16_t type)
-{
-    if (type == MSG_CLOCK || type == MSG_CLOCK_CHANGE || type == MSG_CLASS_NOTICES || type == MSG_LOSSES || type == MSG_LOSSES_ACKNOWLEDGE)
-        return false;
-    return type >= MSG_WRITE && type != MSG_SCRUB && type != MSG_BACKUP && type != MSG_RISK_SCAN && type != MSG_ABANDON_NODES &&
-           type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT && type != MSG_FILES_OF && type != MSG_SECRETS && type != MSG_POLL_SIZES &&
-           type != MSG_NOTIFY_SYNC && type != MSG_NOTIFY_TEST && type != MSG_FILE_SIZES && type != MSG_HISTORY_LIST &&
-           type != MSG_CLIENT_LIST && type != MSG_CLIENT_EVICT && type != MSG_EVICT_PROGRESS;
 }
 
 void server_dispatch(struct meta_server *s, uint64_t peer, struct buf *head, struct buf *payload)
@@ -455,7 +268,7 @@ void server_dispatch(struct meta_server *s, uint64_t peer, struct buf *head, str
         return; /* an answer that nobody here waits for */
     peer_seen(s, peer);
     schema = schema_of(h.type, WIRE_REQUEST);
-    if (!schema || schema->size > sizeof(msg) || for_storage_nodes(h.type)) {
+    if (!request_kind(h.type) || schema->size > sizeof(msg)) {
         bad_message(s, peer, &h, -TC_E_BAD_MESSAGE);
         return;
     }

@@ -526,6 +526,7 @@ struct request {
     const void *msg;
     const struct req_ctx *ctx; /* NULL: the message has none */
     struct meta_op *op;
+    struct meta_session *session;  /* of a read that has a ctx, while its handler runs */
 };
 
 /* ---- server.c ---- */

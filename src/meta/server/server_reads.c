@@ -18,6 +18,7 @@
 #include "common/wire/schedule.h"
 #include "meta/nodes/server_capacity.h"
 #include "meta/retention/policy.h"
+#include "meta/server/requests.h"
 #include "meta/sharing/server_dir_usage.h"
 #include "meta/sharing/server_lock_queue.h"
 #include "meta/server/server_expiry.h"
@@ -147,8 +148,9 @@ static uint32_t lease_worthwhile(struct meta_server *s, uint64_t ino, uint32_t w
     return lease_affordable(s, dir_usage_read(s, ino, want));
 }
 
-static void lookup(struct meta_server *s, struct request *q, struct meta_session *x)
+void serve_lookup(struct meta_server *s, struct request *q)
 {
+    struct meta_session *x = q->session;
     const struct lookup_req *req = q->msg;
     struct entry_res res = {.has_dir = true};
     int r;
@@ -178,8 +180,9 @@ static void lookup(struct meta_server *s, struct request *q, struct meta_session
     read_done(s, q, 0, &entry_res_schema, &res);
 }
 
-static void getattr(struct meta_server *s, struct request *q, struct meta_session *x)
+void serve_getattr(struct meta_server *s, struct request *q)
 {
+    struct meta_session *x = q->session;
     const struct getattr_req *req = q->msg;
     struct entry_res res = {.has_attr = true};
     uint32_t want;
@@ -212,21 +215,21 @@ static void getattr(struct meta_server *s, struct request *q, struct meta_sessio
 }
 
 /* S: in the inode's queue, after X of others went down to S. */
-static void lease_get_read(struct meta_server *s, struct request *q, struct meta_session *x)
+void serve_lease_get_read(struct meta_server *s, struct request *q)
 {
     const struct lease_get_req *req = q->msg;
     struct leases *ls = s->lead->leases;
     struct meta_op *op = q->op;
 
     if (!(req->want & LEASE_S) || !TC_RULE(RECALL)) {
-        getattr(s, q, x);
+        serve_getattr(s, q);
         return;
     }
     if (!op || op->lease.state == LEASE_OP_IDLE) { /* it may have waited for a directory (dir_waits) */
         struct fsm_lease f;
 
         if (lease_queue_length(ls, req->ino) == 0 && !fsm_lease(s->fsm, req->ino, &f)) {
-            getattr(s, q, x);
+            serve_getattr(s, q);
             return;
         }
         op = read_op(s, q);
@@ -246,7 +249,7 @@ static void lease_get_read(struct meta_server *s, struct request *q, struct meta
     }
     if (lease_op_blocked(&op->lease))
         return;
-    getattr(s, q, x);
+    serve_getattr(s, q);
 }
 
 static void readdir_grants(struct meta_server *s, struct request *q, struct meta_session *x, struct readdir_res *res)
@@ -271,8 +274,9 @@ static void readdir_sole(struct meta_server *s, const struct meta_session *x, st
         res->entries.items[i].sole = res->entries.items[i].sole && is_unreferred(s, x, res->entries.items[i].ino);
 }
 
-static void readdir_run(struct meta_server *s, struct request *q, struct meta_session *x)
+void serve_readdir(struct meta_server *s, struct request *q)
 {
+    struct meta_session *x = q->session;
     const struct readdir_req *req = q->msg;
     struct listing l = {q->ctx->session, req->ino, req->cookie, req->max, READDIR_BYTES_MAX, req->plus};
     struct readdir_res res = {0};
@@ -297,7 +301,7 @@ static void readdir_run(struct meta_server *s, struct request *q, struct meta_se
     read_done(s, q, 0, &readdir_res_schema, &res);
 }
 
-static void snapshot_list(struct meta_server *s, struct request *q)
+void serve_snapshot_list(struct meta_server *s, struct request *q)
 {
     struct snapshot_list_req req = *(const struct snapshot_list_req *)q->msg;
     struct snapshot_list_res res = {0};
@@ -330,7 +334,7 @@ int read_bytes(struct meta_server *s, const struct request *q, struct wire_bin *
     return fsm_listxattr(s->fsm, ((const struct listxattr_req *)q->msg)->ino, &s->arena, ret);
 }
 
-static void bytes_read(struct meta_server *s, struct request *q)
+void serve_bytes(struct meta_server *s, struct request *q)
 {
     struct bytes_res res = {0};
     int r = read_bytes(s, q, &res.value);
@@ -338,7 +342,7 @@ static void bytes_read(struct meta_server *s, struct request *q)
     read_done(s, q, r, r == 0 ? &bytes_res_schema : NULL, r == 0 ? &res : NULL);
 }
 
-static void statfs_run(struct meta_server *s, struct request *q)
+void serve_statfs(struct meta_server *s, struct request *q)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
     struct statfs_res res = {0};
@@ -365,7 +369,7 @@ static void statfs_run(struct meta_server *s, struct request *q)
     read_done(s, q, 0, &statfs_res_schema, &res);
 }
 
-static void map_get(struct meta_server *s, struct request *q)
+void serve_map_get(struct meta_server *s, struct request *q)
 {
     const struct map_get_req *req = q->msg;
     struct cluster_map map;
@@ -380,7 +384,7 @@ static void map_get(struct meta_server *s, struct request *q)
     read_done(s, q, 0, &cluster_map_schema, &map);
 }
 
-static void fate(struct meta_server *s, struct request *q)
+void serve_fate(struct meta_server *s, struct request *q)
 {
     const struct fate_req *req = q->msg;
     struct fsm_result kept[FSM_SEQ_WINDOW] = {0};
@@ -418,7 +422,7 @@ static void classes_of_inos(struct meta_server *s, const struct ino_check_req *r
         res->stripe_class = fsm_class_of_stripes(s->fsm, req->inos.items[0]);
 }
 
-static void ino_check(struct meta_server *s, struct request *q)
+void serve_ino_check(struct meta_server *s, struct request *q)
 {
     const struct ino_check_req *req = q->msg;
     struct ino_check_res res = {0};
@@ -464,7 +468,7 @@ static void ino_check(struct meta_server *s, struct request *q)
     read_done(s, q, 0, &ino_check_res_schema, &res);
 }
 
-static void file_sizes(struct meta_server *s, struct request *q)
+void serve_file_sizes(struct meta_server *s, struct request *q)
 {
     struct file_sizes_res res;
     int r = fsm_file_sizes(s->fsm, q->msg, &s->arena, &res);
@@ -472,7 +476,7 @@ static void file_sizes(struct meta_server *s, struct request *q)
     read_done(s, q, r, r == 0 ? &file_sizes_res_schema : NULL, &res);
 }
 
-static void lock_look(struct meta_server *s, struct request *q)
+void serve_lock_look(struct meta_server *s, struct request *q)
 {
     uint64_t session;
     struct lock_res res;
@@ -537,48 +541,8 @@ void read_request(struct meta_server *s, struct request *q)
     }
     if (dir_waits(s, q))
         return;
-    switch (q->type) {
-    case MSG_LOOKUP:
-        lookup(s, q, x);
-        break;
-    case MSG_GETATTR:
-        getattr(s, q, x);
-        break;
-    case MSG_LEASE_GET_READ:
-        lease_get_read(s, q, x);
-        break;
-    case MSG_READDIR:
-        readdir_run(s, q, x);
-        break;
-    case MSG_READLINK:
-    case MSG_GETXATTR:
-    case MSG_LISTXATTR:
-        bytes_read(s, q);
-        break;
-    case MSG_SNAPSHOT_LIST:
-        snapshot_list(s, q);
-        break;
-    case MSG_STATFS:
-        statfs_run(s, q);
-        break;
-    case MSG_LOCK_LOOK:
-        lock_look(s, q);
-        break;
-    case MSG_MAP_GET:
-        map_get(s, q);
-        break;
-    case MSG_FATE:
-        fate(s, q);
-        break;
-    case MSG_INO_CHECK:
-        ino_check(s, q);
-        break;
-    case MSG_FILE_SIZES:
-        file_sizes(s, q);
-        break;
-    default:
-        read_done(s, q, -TC_E_BAD_MESSAGE, NULL, NULL);
-    }
+    q->session = x;
+    request_kind(q->type)->read(s, q);
 }
 
 void read_ready(struct meta_op *op)
