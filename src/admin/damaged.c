@@ -11,10 +11,6 @@
 #include "admin/stripe_scan.h"
 #include "namespace/version_id.h"
 
-STATUS_DEFINE(damaged_range, DAMAGED_RANGE)
-STATUS_DEFINE(damaged_file, DAMAGED_FILE)
-STATUS_DEFINE(damage_report, DAMAGE_REPORT)
-
 /* If not all chunks can be listed anyway, a file is not examined further after this much loss, because each chunk takes a request. */
 #define LOST_BYTES_ENOUGH (UINT64_C(1) << 30)
 

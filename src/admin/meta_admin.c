@@ -110,8 +110,6 @@ struct meta_change_result meta_change_ask(struct fiber *f, const struct tool_mem
 
 /* ---- checkpoint ---- */
 
-STATUS_DEFINE(meta_checkpoint, META_CHECKPOINT)
-
 static void add_result(struct meta_checkpoint_result *ret, const char *endpoint, struct rpc_answer *a)
 {
     struct checkpoint_res res = {0};

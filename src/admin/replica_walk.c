@@ -9,9 +9,6 @@
 
 #define READ_TIMEOUT_MS 20000 /* for reading a chunk with its data */
 
-STATUS_DEFINE(replica_view, REPLICA_VIEW)
-STATUS_DEFINE(chunk_view, CHUNK_VIEW)
-
 static struct replica_version version_of(struct rpc_answer *a)
 {
     struct replica_version v = {0};

@@ -12,10 +12,6 @@
 #define SILENCE_NS (3 * NS_PER_S)        /* Another node needs up to a second each to reconnect and to repeat its probe. */
 #define ASK_AGAIN_MS 200
 
-STATUS_DEFINE(fragment_view, FRAGMENT_VIEW)
-STATUS_DEFINE(stripe_view, STRIPE_VIEW)
-STATUS_DEFINE(file_storage, FILE_STORAGE)
-
 /* Any node can answer, and the replicas that have just done so are known to be up. */
 static int ask(struct replica_walk *c, const struct chunk_replicas *k, struct chunk_stripes_req *req, struct chunk_stripes_res *out)
 {

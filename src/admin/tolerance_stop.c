@@ -8,8 +8,6 @@
 
 #define HEARD_AGAIN_MS 3000 /* every running daemon is heard within this time: three of the longest heartbeat interval */
 
-STATUS_DEFINE(stop_answer, STOP_ANSWER)
-
 /* ---- stopping chosen machines ---- */
 
 #define add_reason(answer, ...) (*STATUS_APPEND(&(answer)->pool, (answer)->reasons) = status_format(&(answer)->pool, __VA_ARGS__))

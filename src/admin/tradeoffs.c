@@ -10,13 +10,11 @@
 
 #define VALUE(F) F(ALWAYS, text, is) F(OPTIONAL, real, seconds) F(OPTIONAL, real, p99) F(OPTIONAL, u64, samples) F(OPTIONAL, real, ratio)
 STATUS_DECLARE(tradeoff_value, VALUE)
-STATUS_DEFINE(tradeoff_value, VALUE)
 
 #define CHOICE(F) \
     F(ALWAYS, text, choice) F(ALWAYS, text, now) F(ALWAYS, text, changed_by) F(ALWAYS, text, measured_by) F(ALWAYS, u64, samples) \
     F(ALWAYS, real, period) F(ALWAYS, flag, enough) F(ALWAYS, text, said) F(ALWAYS, list, values, tradeoff_value)
 STATUS_DECLARE(tradeoff, CHOICE)
-STATUS_DEFINE(tradeoff, CHOICE)
 
 struct sums {
     const struct facts *facts;

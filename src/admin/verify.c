@@ -25,8 +25,6 @@ struct copy { /* one node's replica of a chunk */
     uint64_t epoch[DATA_CHUNK_BLOCKS], seq[DATA_CHUNK_BLOCKS], sum[DATA_CHUNK_BLOCKS];
 };
 
-STATUS_DEFINE(verify_problem, VERIFY_PROBLEM)
-
 static void problem(struct verify *v, uint32_t chunk, uint32_t block, uint64_t node, const char *what)
 {
     if (v->problems.n < PROBLEMS_MAX)

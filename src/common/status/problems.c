@@ -4,13 +4,6 @@
 
 #include <string.h>
 
-STATUS_ENUM_DEFINE(severity, SEVERITIES)
-STATUS_ENUM_DEFINE(subject_kind, SUBJECT_KINDS)
-STATUS_ENUM_DEFINE(problem_code, PROBLEM_CODES)
-STATUS_DEFINE(status_subject, STATUS_SUBJECT)
-STATUS_DEFINE(status_cause, STATUS_CAUSE)
-STATUS_DEFINE(status_problem, STATUS_PROBLEM)
-
 #define DEFAULTS(code, word, kind, severity, cure) [code] = {SUBJECT_##kind, SEVERITY_##severity, cure},
 static const struct {
     enum subject_kind kind;

@@ -3,8 +3,7 @@
  * JSON objects as field tables. One table yields a struct, its writer and its parser, so a misspelled key is a compile error.
  *
  *   #define STATUS_LINK(F) F(ALWAYS, u32, id) F(OPTIONAL, state, state, link_state)
- *   STATUS_DECLARE(status_link, STATUS_LINK)     in a header: struct status_link, struct status_link_list and status_link_schema()
- *   STATUS_DEFINE(status_link, STATUS_LINK)      in one source file
+ *   STATUS_DECLARE(status_link, STATUS_LINK)     struct status_link, struct status_link_list and status_link_schema()
  *
  * A row says when the field is written (enum status_when), and gives its type and its name, which is also its JSON key:
  *
@@ -75,10 +74,8 @@ void *status_grow(struct status_pool *pool, void *items, size_t n, size_t size);
 #define STATUS_ENUM_WORD(constant, word, ...) [constant] = word,
 #define STATUS_ENUM(name, unknown, WORDS) \
     enum name { unknown, WORDS(STATUS_ENUM_CONSTANT) }; \
-    extern const char *const name##_words[];
-#define STATUS_ENUM_DEFINE(name, WORDS) \
     _Static_assert(sizeof(enum name) == sizeof(unsigned), "the codec accesses it as an unsigned int"); \
-    const char *const name##_words[] = {"unknown", WORDS(STATUS_ENUM_WORD) NULL};
+    [[maybe_unused]] static const char *const name##_words[] = {"unknown", WORDS(STATUS_ENUM_WORD) NULL};
 /* NOLINTEND(bugprone-macro-parentheses) */
 /* The value of @word among the @words of an enumeration, or 0. */
 unsigned status_word_value(const char *const *words, const char *word);
@@ -101,18 +98,6 @@ unsigned status_word_value(const char *const *words, const char *word);
 #define STATUS_MEMBER_raw(name) json_t *name;
 #define STATUS_MEMBER(when, type, ...) STATUS_MEMBER_##type(__VA_ARGS__)
 #define STATUS_HAS(when, type, name, ...) bool name;
-
-/* The variable arguments declare further members, which are not part of the JSON. */
-#define STATUS_DECLARE(name, FIELDS, ...) \
-    struct name { \
-        json_t *json; /* the object that it was parsed from, or NULL */ \
-        bool present; /* It was in the document. A writer sets this for an optional object. */ \
-        FIELDS(STATUS_MEMBER) \
-        struct { FIELDS(STATUS_HAS) } has; \
-        __VA_ARGS__ \
-    }; \
-    struct name##_list STATUS_LIST_OF(struct name); \
-    const struct status_schema *name##_schema(void);
 
 enum status_type {
     STATUS_TYPE_u32, STATUS_TYPE_u64, STATUS_TYPE_hex, STATUS_TYPE_real, STATUS_TYPE_flag, STATUS_TYPE_text, STATUS_TYPE_state,
@@ -140,9 +125,21 @@ struct status_schema {
 #define STATUS_FIELD(when_, type_, name, ...) \
     {.key = #name, .when = STATUS_##when_, .type = STATUS_TYPE_##type_, .at = offsetof(object, name), \
      .has_at = offsetof(object, has.name), __VA_OPT__(STATUS_DETAIL_##type_(name, __VA_ARGS__))},
-/* The schema is inside a function, because only there can each table have its own type named `object`. */
-#define STATUS_DEFINE(name, FIELDS) \
-    const struct status_schema *name##_schema(void) \
+
+/*
+ * The variable arguments declare further members, which are not part of the JSON. The schema is inside a function, because only there
+ * can each table have its own type named `object`.
+ */
+#define STATUS_DECLARE(name, FIELDS, ...) \
+    struct name { \
+        json_t *json; /* the object that it was parsed from, or NULL */ \
+        bool present; /* It was in the document. A writer sets this for an optional object. */ \
+        FIELDS(STATUS_MEMBER) \
+        struct { FIELDS(STATUS_HAS) } has; \
+        __VA_ARGS__ \
+    }; \
+    struct name##_list STATUS_LIST_OF(struct name); \
+    [[maybe_unused]] static inline const struct status_schema *name##_schema(void) \
     { \
         typedef struct name object; \
         static const struct status_field fields[] = {FIELDS(STATUS_FIELD)}; \
