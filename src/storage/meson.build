@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 storage_lib = static_library('tc_storage', files(
+  'background/peer_health.c',
   'chunks/chunk_batch.c',
   'chunks/chunk_damage.c',
   'chunks/chunk_digests.c',
@@ -118,7 +119,6 @@ storage_lib = static_library('tc_storage', files(
   'stripes/reader_find.c',
   'stripes/reader_range.c',
   'stripes/reader_replica.c',
-  'stripes/reader_watch.c',
   'stripes/removed_layouts.c',
   'stripes/stripe_need.c',
   'stripes/stripes.c',

@@ -37,7 +37,8 @@ CLI_TOO = {'fuse/control.h', 'gateway/auth/session.h', 'meta/fsm/fsm.h', 'meta/f
 # What the files of one folder share among themselves. Others include its other headers.
 PRIVATE = re.compile(r'_(int|internal|impl)\.h$')
 # Repair and striping are work of the storage server, on its state.
-PRIVATE_TOO = {'src/storage/repair': {'storage/server/server_int.h'}, 'src/storage/stripes': {'storage/server/server_int.h'},
+PRIVATE_TOO = {'src/storage/background': {'storage/server/server_int.h'},
+               'src/storage/repair': {'storage/server/server_int.h'}, 'src/storage/stripes': {'storage/server/server_int.h'},
                'src/client/takeover': {'client/link/link_internal.h'}}
 # Each feature of the metadata server extends both the state machine and the server.
 for feature in 'class', 'clone', 'events', 'keys', 'owners', 'quota', 'retention', 'snapshot', 'trash', 'versions':

@@ -39,7 +39,7 @@ static void sweep(struct env_timer *t)
     HASH_ITER(hh, l->calls, c, tmp) {
         if (now >= c->deadline && !c->task.queued) {
             c->early = -TC_E_DEADLINE;
-            l->silent = now;
+            rpc_mark_silent(l);
             env_defer(l->env, &c->task);
         }
     }
@@ -64,7 +64,7 @@ static void on_msg(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct 
         l->notice(l->arg, &reply.header, reply.body);
     if (reply.header.kind != WIRE_REPLY || (misdirected && l->patient))
         return;
-    l->silent = misdirected ? env_now(l->env) : 0;
+    l->silent_at = misdirected ? env_now(l->env) : 0;
     if (l->foreign) /* Neither its results nor its redirections apply to this cluster. */
         reply.status = reply.status == 0 || reply.status == -TC_E_WRONG_CLUSTER ? -TC_E_WRONG_CLUSTER : -TC_E_UNREACHABLE;
     HASH_FIND(hh, l->calls, &reply.header.id, sizeof(uint64_t), c);
@@ -165,9 +165,14 @@ void rpc_hurry(struct rpc_call *c, uint64_t timeout_ns)
         c->deadline = MIN(c->deadline, env_now(c->link->env) + timeout_ns);
 }
 
-bool rpc_silent(const struct rpc_link *l)
+void rpc_mark_silent(struct rpc_link *l)
 {
-    return l->silent && env_now(l->env) < l->silent + NS_PER_S;
+    l->silent_at = env_now(l->env);
+}
+
+bool rpc_silent_within(const struct rpc_link *l, uint64_t ns)
+{
+    return l->silent_at && env_now(l->env) - l->silent_at < ns;
 }
 
 void rpc_cancel(struct rpc_call *c)

@@ -30,7 +30,7 @@ struct rpc_link {
     const uint64_t *cluster; /* header tag, as it is when a call is made */
     struct rpc_call *calls;
     struct env_timer timer;
-    uint64_t silent; /* a call's deadline passed then, or another store refused it, and nothing came since; 0: not */
+    uint64_t silent_at; /* Private: when a call last missed its deadline or reached the wrong daemon; 0 if a reply has come since. */
     bool foreign;    /* The last message came from another cluster. */
     bool patient;    /* The owner may set this: neither the end of a connection nor the reply of another daemon ends a call. */
     /* Notices (not replies) go here; may be NULL. */
@@ -51,8 +51,10 @@ void rpc_call(struct rpc_link *l, struct rpc_call *c, uint16_t type, const struc
 void rpc_expect(struct rpc_link *l, struct rpc_call *c);
 /* The others have answered: wait so long at most from now. Nothing if it is not under way. */
 void rpc_hurry(struct rpc_call *c, uint64_t timeout_ns);
-/* It let a deadline pass a moment ago: who can do without it should. It is due to be tried again soon. */
-bool rpc_silent(const struct rpc_link *l);
+/* Records that the server has failed to answer. Its next reply clears that. */
+void rpc_mark_silent(struct rpc_link *l);
+/* Whether it has failed to answer within the last @ns, and has not replied since. */
+bool rpc_silent_within(const struct rpc_link *l, uint64_t ns);
 /* No done() comes. */
 void rpc_cancel(struct rpc_call *c);
 static inline bool rpc_pending(const struct rpc_call *c)

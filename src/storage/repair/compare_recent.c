@@ -10,6 +10,7 @@
  * hints, and may be incomplete.
  */
 #include "common/base/work.h"
+#include "storage/background/peer_health.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/compare.h"
 
@@ -29,7 +30,7 @@ static bool ask(struct recent_peer *peer, bool skip_silent)
     struct chunk_key keys[RECENT_CHUNKS_MAX];
     struct chunk_share chunks[RECENT_CHUNKS_MAX];
 
-    if (!link || (skip_silent && rpc_silent(link)))
+    if (!link || (skip_silent && peer_link_is_silent(link, SILENCE_BRIEF)))
         return false;
     req.chunks.items = chunks;
     req.chunks.n = chunk_store_recent(s->cs, check->pg, keys, peer->max);

@@ -5,6 +5,7 @@
  */
 #include "common/base/work.h"
 #include "common/wire/damage.h"
+#include "storage/background/peer_health.h"
 #include "storage/chunks/chunk_file_gaps.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/scrub_int.h"
@@ -105,10 +106,9 @@ static int list_peer(struct fiber *f, const struct review *v, uint64_t store, ui
 
     for (const size_t mark = fiber_mark(f); r == 0; fiber_release(f, mark)) {
         const struct rpc_query q = {.type = MSG_MANIFEST, .body = &req, .deadline = env_now(f->env) + CALL_NS};
-        struct rpc_link *link = server_peer(v->s, store);
         struct manifest_res res = {0};
 
-        r = link && !rpc_silent(link) ? rpc(f, link, &q, &res) : -TC_E_UNREACHABLE;
+        r = peer_is_absent(v->s, store, SILENCE_BRIEF) ? -TC_E_UNREACHABLE : rpc(f, server_peer(v->s, store), &q, &res);
         if (r == 0 && (res.pg_epoch != epoch || (!res.eof && !res.items.n)))
             r = -TC_E_STALE_EPOCH;
         if (r == 0) {

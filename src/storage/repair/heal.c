@@ -20,6 +20,7 @@
  */
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "storage/background/peer_health.h"
 #include "storage/repair/heal_int.h"
 
 #define TRIES_MAX 4
@@ -87,7 +88,7 @@ static bool look_enough(struct heal_work *w)
     for (uint32_t i = 0; i < w->n; i++) {
         struct rpc_link *l = w->parties[i].self ? NULL : server_peer(w->s, w->parties[i].store);
 
-        ok += w->parties[i].source && (w->parties[i].self || (l && !rpc_silent(l)));
+        ok += w->parties[i].source && (w->parties[i].self || (l && !peer_link_is_silent(l, SILENCE_BRIEF)));
     }
     return w->h->mode == HEAL_LOCAL && ok >= w->need;
 }
@@ -131,7 +132,7 @@ static void look_one(struct party *p, bool enough)
     w->left++;
     p->asked = true;
     p->look.done = looked;
-    r = dispensable && rpc_silent(dispensable) ? -TC_E_UNREACHABLE : look_start(w->s, &p->look, p->store, &q);
+    r = dispensable && peer_link_is_silent(dispensable, SILENCE_BRIEF) ? -TC_E_UNREACHABLE : look_start(w->s, &p->look, p->store, &q);
     if (r < 0)
         heal_party_done(p, r);
 }

@@ -3,7 +3,7 @@
 #include "storage/repair/look.h"
 
 #include "common/base/le.h"
-#include "storage/stripes/reader.h"
+#include "storage/background/peer_health.h"
 
 #define CALL_NS (5 * NS_PER_S)
 
@@ -150,21 +150,6 @@ void look_cancel(struct storage_server *s, struct look *l)
 
 /* ---- all replicas ---- */
 
-bool peer_silent_within(struct storage_server *s, uint64_t store, uint64_t ns)
-{
-    const struct rpc_link *link = store == s->id.store ? NULL : server_peer(s, store);
-
-    return link && link->silent && env_now(s->env) < link->silent + ns;
-}
-
-bool look_would_wait(struct storage_server *s, uint64_t store)
-{
-    if (!peer_silent_within(s, store, 2 * CALL_NS))
-        return false;
-    (void)reader_avoids(s, store); /* Its probe renews or ends the silence, so that no round has to wait for a deadline again. */
-    return true;
-}
-
 static void answered(struct look *l, int status)
 {
     struct replica_answer *a = container_of(l, struct replica_answer, look);
@@ -187,7 +172,7 @@ static void ask(struct replica_answers *all, uint64_t store, const struct look_q
     if (withheld)
         a->status = -TC_E_BUSY;
     else
-        a->status = look_would_wait(s, store) ? -TC_E_UNREACHABLE : look_start(s, &a->look, store, q);
+        a->status = peer_would_stall(s, store) ? -TC_E_UNREACHABLE : look_start(s, &a->look, store, q);
     all->outstanding += a->status == 0;
 }
 

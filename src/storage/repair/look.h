@@ -58,10 +58,6 @@ struct replica_answers {
     struct replica_answer of[]; /* the members of C1, and then those that are only in C2 */
 };
 
-/* Whether another node has missed a deadline within the last @ns, and been silent since. Callers scale @ns to their own timeouts. */
-bool peer_silent_within(struct storage_server *s, uint64_t store, uint64_t ns);
-/* The same for the timeout of look_at_replicas(), which takes such a node for UNREACHABLE at once. */
-bool look_would_wait(struct storage_server *s, uint64_t store);
 /*
  * Waits until every member of both sets has answered or timed out, even if the fiber is cancelled meanwhile. A member's failure is only its
  * own status, so the caller decides which answers it needs. The result belongs to the fiber. Errors: NO_MAP, CANCELLED, and STALE_EPOCH if

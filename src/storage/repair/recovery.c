@@ -22,6 +22,7 @@
 #include "common/base/work.h"
 #include "common/store/space_reserve.h"
 #include "common/wire/map_work.h"
+#include "storage/background/peer_health.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/recovery_int.h"
 #include "storage/server/server_space.h"
@@ -214,11 +215,8 @@ static void look_for_endangered(struct recovery *r)
 
         work_count(WORK_GROUPS, 1);
         r->pgs[i].endangered = false;
-        for (unsigned v = 0; v < pg->n && fills(r->pgs[i].want); v++) {
-            struct rpc_link *l = pg->voters[v] == s->id.store ? NULL : server_peer(s, pg->voters[v]);
-
-            r->pgs[i].endangered = r->pgs[i].endangered || (l && l->silent);
-        }
+        for (unsigned v = 0; v < pg->n && fills(r->pgs[i].want); v++)
+            r->pgs[i].endangered = peer_is_silent(s, pg->voters[v], SILENCE_UNTIL_HEARD) || r->pgs[i].endangered;
     }
     r->look_cursor = i < r->n_pgs ? i : 0;
 }

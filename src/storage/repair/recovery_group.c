@@ -22,6 +22,7 @@
  * the page that ends first: up to there, every list is complete.
  */
 #include "common/base/test_rules.h"
+#include "storage/background/peer_health.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/chunks/chunk_file_gaps.h"
 #include "storage/chunks/chunk_gaps.h"
@@ -278,7 +279,7 @@ static void source_ask(struct source *src, bool enough)
                                .after_gen = w->after.gen, .resume = w->resume, .store = src->store, .gaps_from = src->gaps_from};
     struct rpc_link *l = server_peer(w->r->s, src->store);
 
-    if (!l || (enough && rpc_silent(l))) {
+    if (!l || (enough && peer_link_is_silent(l, SILENCE_BRIEF))) {
         src->status = -TC_E_UNREACHABLE;
         src->done = true;
         w->left--;
@@ -772,7 +773,7 @@ static bool enough_heard(struct storage_server *s, const struct map_pg *p)
     for (unsigned i = 0; i < p->n; i++) {
         struct rpc_link *l = p->voters[i] == s->id.store ? NULL : server_peer(s, p->voters[i]);
 
-        ok += l && !rpc_silent(l);
+        ok += l && !peer_link_is_silent(l, SILENCE_BRIEF);
     }
     return ok >= map_read_quorum(p);
 }

@@ -12,6 +12,7 @@
 #include "storage/repair/refill.h"
 
 #include "common/base/log.h"
+#include "storage/background/peer_health.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/refill_files.h"
 
@@ -272,7 +273,7 @@ static void list_begin(struct refill *f)
         }
         link = server_peer(f->s, pg->voters[v]);
         f->peers[f->n_peers++] = pg->voters[v];
-        if (!link || rpc_silent(link)) {
+        if (!link || peer_link_is_silent(link, SILENCE_BRIEF)) {
             f->peers[f->n_peers - 1] = f->peers[0];
             f->peers[0] = pg->voters[v];
         }

@@ -18,6 +18,7 @@
 #include "storage/repair/retire.h"
 
 #include "common/base/le.h"
+#include "storage/background/peer_health.h"
 #include "storage/repair/heal_int.h"
 #include "storage/repair/quarantine_blocks.h"
 #include "storage/stripes/stripe_format.h"
@@ -233,7 +234,7 @@ static void ask_one(struct member *m)
     struct read_req req = {.barrier = w->barrier, .items = {items, ARRAY_SIZE(items)}, .store = m->store};
     struct rpc_link *link = server_peer(w->s, m->store);
 
-    if (!link || (rpc_silent(link) && w->state == RETIRE_ASK)) { /* A write that timed out must not hide that the chunk is needed. */
+    if (!link || (peer_link_is_silent(link, SILENCE_BRIEF) && w->state == RETIRE_ASK)) { /* A write that timed out must not hide that the chunk is needed. */
         part_done(w, -TC_E_UNREACHABLE);
         return;
     }

@@ -14,6 +14,7 @@
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
 #include "common/env/vfs_tree.h"
+#include "storage/background/peer_health.h"
 #include "storage/server/server_space.h"
 #include "storage/repair/refill.h"
 #include "storage/stripes/pressure.h"
@@ -561,6 +562,7 @@ void storage_server_close(struct storage_server *s)
     s->closing = true;
     fibers_fini(&s->fibers);
     stripes_close(s);
+    peer_health_close(s);
     refill_close(s);
     scrub_close(s);
     backups_close(s);

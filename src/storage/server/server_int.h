@@ -279,6 +279,7 @@ struct storage_server {
 
     struct rpc_link *peers[LINKS_MAX]; /* by endpoint */
     uint32_t n_peers;
+    struct watched_node *probed; /* peer_health.c */
     struct recovery *recovery;
     struct fibers fibers; /* Closing abandons them where they wait. */
     struct scrub *scrub;

@@ -3,17 +3,11 @@
  * Finds the storage nodes that this one cannot reach, for its heartbeats (PROTOCOL 6.1). The replica comparison contacts every peer
  * regularly, so only those that have missed a deadline are tested, until they answer again.
  */
+#include "storage/background/peer_health.h"
 #include "storage/server/server_int.h"
 
 #define PROBE_NS (PEER_PROBE_MS * NS_PER_MS)
 #define FAILURES_REPORTED 3u
-
-static bool is_silent(struct storage_server *s, uint64_t store)
-{
-    const struct rpc_link *link = server_peer(s, store);
-
-    return link && link->silent;
-}
 
 /* Links exist only for the peers that this node has contacted. Each call looks up a few silent ones, and the next continues from there. */
 static void find_silent(struct storage_server *s, struct peer_watch *w)
@@ -21,16 +15,17 @@ static void find_silent(struct storage_server *s, struct peer_watch *w)
     uint32_t kept = 0, lookups = 0;
 
     for (uint32_t i = 0; i < w->n; i++) {
-        if (is_silent(s, w->peers[i].store))
+        if (peer_is_silent(s, w->peers[i].store, SILENCE_UNTIL_HEARD))
             w->peers[kept++] = w->peers[i];
     }
     w->n = kept;
     for (uint32_t seen = 0; seen < s->n_peers && w->n < SILENT_PEERS_MAX && lookups < SILENT_PEERS_MAX; seen++) {
         const struct rpc_link *link = s->peers[w->cursor++ % s->n_peers];
+        const bool silent = peer_link_is_silent(link, SILENCE_UNTIL_HEARD);
         uint64_t store = 0;
 
-        lookups += link->silent != 0;
-        for (uint32_t k = 0; link->silent && k < s->map->n_stores && !store; k++) {
+        lookups += silent;
+        for (uint32_t k = 0; silent && k < s->map->n_stores && !store; k++) {
             if (s->map->stores[k].state != STORE_REPLACED && strcmp(s->map->stores[k].endpoint, link->endpoint) == 0)
                 store = s->map->stores[k].store;
         }
@@ -57,7 +52,7 @@ static int probe(struct fiber *f, void *server)
     while (rpc_batch_next(batch, 0))
         ;
     for (uint32_t i = 0; i < w->n; i++)
-        w->peers[i].failures = is_silent(s, w->peers[i].store) ? w->peers[i].failures + 1 : 0;
+        w->peers[i].failures = peer_is_silent(s, w->peers[i].store, SILENCE_UNTIL_HEARD) ? w->peers[i].failures + 1 : 0;
     w->running = false;
     return 0;
 }
@@ -74,7 +69,7 @@ void peer_watch_beat(struct storage_server *s, struct store_beat_req *req)
     }
     req->silent_peers = (struct wire_u64s){w->reported, 0};
     for (uint32_t i = 0; i < w->n; i++) {
-        if (w->peers[i].failures >= FAILURES_REPORTED && is_silent(s, w->peers[i].store))
+        if (w->peers[i].failures >= FAILURES_REPORTED && peer_is_silent(s, w->peers[i].store, SILENCE_UNTIL_HEARD))
             w->reported[req->silent_peers.n++] = w->peers[i].store;
     }
 }

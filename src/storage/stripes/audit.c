@@ -7,6 +7,7 @@
  */
 #include "common/base/work.h"
 #include "common/wire/migration.h"
+#include "storage/background/peer_health.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/holders.h"
@@ -232,7 +233,7 @@ static int match_group(struct inquiry *q, struct holder_group *g, struct block_v
 
     g->patient = true; /* A connection that is still being restored after a restart says nothing about the fragments. */
     for (struct holder *h = g->of; h < g->of + g->n; h++)
-        h->status = is_among(q->req.down, h->store) || reader_confirm_silence(q->f, q->s, h->store) ? -TC_E_UNREACHABLE : 0;
+        h->status = is_among(q->req.down, h->store) || peer_confirm_silence(q->f, q->s, h->store) ? -TC_E_UNREACHABLE : 0;
     while (r == 0 && page.more) {
         r = holders_list(g, &cursor, true, &page);
         for (uint32_t i = 0; r == 0 && i < page.n; i++) {

@@ -2,6 +2,7 @@
 /* Builds a round's table of block versions from the span's stripes and replicas, and finds out which are settled, idle or dead. */
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
+#include "storage/background/peer_health.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/encoder.h"
 
@@ -64,7 +65,7 @@ static int survey_group(struct span_round *r, struct holder_group *g)
     struct stripe_page page = {.more = true};
 
     for (uint32_t i = 0; i < g->n; i++)
-        g->of[i].status = look_would_wait(r->s, g->of[i].store) ? -TC_E_UNREACHABLE : 0;
+        g->of[i].status = peer_would_stall(r->s, g->of[i].store) ? -TC_E_UNREACHABLE : 0;
     while (page.more) {
         const int status = holders_list(g, &cursor, true, &page);
 

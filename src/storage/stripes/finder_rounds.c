@@ -6,6 +6,7 @@
  *   queued ── a place is free, and the span has no round ──► in a round, with all equal requests ──► answered
  */
 #include "common/base/work.h"
+#include "storage/background/peer_health.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/finder.h"
 #include "storage/stripes/stripe_format.h"
@@ -175,10 +176,9 @@ static bool is_alive(struct fiber *f, struct storage_server *s, uint64_t store)
     const struct span_encode_req req = {.store = store};
     const struct rpc_query q = {.type = MSG_SPAN_ENCODE, .body = &req, .deadline = env_now(s->env) + PROBE_NS, .resend_ns = PROBE_NS / 4};
     const bool alive = rpc(f, server_peer(s, store), &q, NULL) == -TC_E_INVAL;
-    struct rpc_link *link = server_peer(s, store);
 
-    if (!alive && link)
-        link->silent = env_now(s->env);
+    if (!alive)
+        peer_mark_silent(s, store);
     return alive;
 }
 
@@ -192,7 +192,7 @@ static int ask_peer(struct fiber *f, struct storage_server *s, const struct span
     struct span_encode_res res = {0};
     int r;
 
-    if (!link || look_would_wait(s, req->store))
+    if (!link || peer_would_stall(s, req->store))
         return 1;
     rpc_batch_send(batch, link, &q, answer);
     while (!rpc_batch_next(batch, env_now(s->env) + PROBE_NS)) {

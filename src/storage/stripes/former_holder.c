@@ -8,6 +8,7 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/wire/map_work.h"
+#include "storage/background/peer_health.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/promise.h"
 
@@ -222,7 +223,7 @@ static int ask_successor(struct holder_group *g, const struct fragment_row *row)
 static void skip_silent(struct holder_group *g)
 {
     for (struct holder *m = g->of; m < g->of + g->n; m++)
-        m->status = look_would_wait(g->s, m->store) ? -TC_E_UNREACHABLE : 0;
+        m->status = peer_would_stall(g->s, m->store) ? -TC_E_UNREACHABLE : 0;
 }
 
 /* The rule spread-first (PROTOCOL 23.8). Garbage goes all the same, because a closed layout may never be spread again. */

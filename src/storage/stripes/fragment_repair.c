@@ -12,12 +12,12 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/wire/map_work.h"
+#include "storage/background/peer_health.h"
 #include "storage/repair/look.h"
 
 #define SCAN_EVERY_NS (200 * NS_PER_MS)
 #define SAVE_EVERY_NS (500 * NS_PER_MS)
 #define RETRY_NS (250 * NS_PER_MS)
-#define SILENT_NS (30 * NS_PER_S)
 #define RETRY_SPACING_NS (200 * NS_PER_MS) /* for each unrepaired fragment, whose every attempt reads a whole stripe */
 
 enum {
@@ -291,7 +291,7 @@ static struct membership *subject(const struct attempt *a)
 static void omit_silent(struct holder_group *g)
 {
     for (struct holder *h = g->of; h < g->of + g->n; h++) {
-        if (peer_silent_within(g->s, h->store, SILENT_NS))
+        if (peer_is_silent(g->s, h->store, SILENCE_REBUILD))
             h->status = -TC_E_AGAIN;
     }
 }
@@ -300,10 +300,8 @@ static void omit_silent(struct holder_group *g)
 static void mark_silent(const struct holder_group *g)
 {
     for (const struct holder *h = g->of; h < g->of + g->n; h++) {
-        struct rpc_link *l = h->status == -TC_E_UNREACHABLE ? server_peer(g->s, h->store) : NULL;
-
-        if (l)
-            l->silent = env_now(g->s->env);
+        if (h->status == -TC_E_UNREACHABLE)
+            peer_mark_silent(g->s, h->store);
     }
 }
 
@@ -408,9 +406,7 @@ static bool lacks_member(struct storage_server *s, uint64_t group)
 
     work_count(WORK_GROUPS, 1);
     for (unsigned v = 0; v < g->n; v++) {
-        const struct rpc_link *l = server_peer(s, g->voters[v]); /* This node is not one of them. */
-
-        if (!l || l->silent)
+        if (peer_is_absent(s, g->voters[v], SILENCE_UNTIL_HEARD))
             return true;
     }
     return false;

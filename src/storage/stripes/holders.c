@@ -4,6 +4,7 @@
 
 #include "common/base/block_checksum.h"
 #include "common/base/work.h"
+#include "storage/background/peer_health.h"
 
 #define LIST_NS (5 * NS_PER_S)
 #define RETRY_NS (50 * NS_PER_MS)
@@ -76,10 +77,9 @@ static void take_answer(const struct holder_group *g, struct holder_call *c, str
 {
     /* A repeated request that could never be sent has also waited until its deadline. */
     const bool timed_out = a->status == -TC_E_DEADLINE || (g->patient && a->status == -TC_E_UNREACHABLE);
-    struct rpc_link *silent = c->type == MSG_FRAGMENT_LIST && timed_out ? server_peer(g->s, c->store) : NULL;
 
-    if (silent)
-        silent->silent = env_now(g->s->env); /* see look_would_wait() */
+    if (c->type == MSG_FRAGMENT_LIST && timed_out)
+        peer_mark_silent(g->s, c->store);
     c->status = rpc_decode(a, &fragment_res_schema, &c->res);
     if (c->status < 0 || c->type != MSG_FRAGMENT_GET || (c->flags & FRAGMENT_CONFIRM))
         return;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Admits the requests that readers send to holders, limits their memory, and merges identical ones (PROTOCOL 23.15). */
 #include "common/base/work.h"
+#include "storage/background/peer_health.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/reader_int.h"
 
@@ -167,6 +168,18 @@ struct stripe_read_totals stripe_read_totals(const struct storage_server *s)
     return s->stripes->reader->totals;
 }
 
+struct rpc_answer *reader_ask(struct fiber *f, struct storage_server *s, struct rpc_batch *batch, uint64_t store, uint16_t type,
+                              const void *body)
+{
+    /* Every such request may be repeated, and must not wait for its deadline because it or its connection was lost. */
+    const struct rpc_query q = {.type = type, .body = body, .store = store, .deadline = env_now(s->env) + READ_CALL_NS,
+                                .retry_ns = PEER_TICK_NS / 4, .resend_ns = NS_PER_S, .backoff = 2};
+    struct rpc_answer *a = rpc_answer_new(f);
+
+    rpc_batch_send(batch, server_peer(s, store), &q, a);
+    return a;
+}
+
 void stripe_reader_open(struct storage_server *s)
 {
     s->stripes->reader = tc_calloc(1, sizeof(*s->stripes->reader));
@@ -176,7 +189,6 @@ void stripe_reader_close(struct storage_server *s)
 {
     struct stripe_reader *r = TAKE(s->stripes->reader);
 
-    reader_forget_nodes(r);
     reader_forget_spans(r);
     free(r->versions);
     free(r);

@@ -16,13 +16,6 @@ struct stripe_read_totals {
 };
 
 struct stripe_read_totals stripe_read_totals(const struct storage_server *s);
-/* Whether @store is silent or has just been slow, so that a reader should prefer any other. This does not wait. */
-bool reader_avoids(struct storage_server *s, uint64_t store);
-/*
- * Like look_would_wait(), but the node must also leave a probe unanswered for a second. A request that was lost in its restart misses its
- * deadline when the node is already back. This waits only at the beginning of a silence.
- */
-bool reader_confirm_silence(struct fiber *f, struct storage_server *s, uint64_t store);
 
 void stripe_reader_open(struct storage_server *s);
 void stripe_reader_close(struct storage_server *s);

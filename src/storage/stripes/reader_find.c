@@ -5,6 +5,7 @@
  */
 #include "common/base/block_checksum.h"
 #include "common/base/work.h"
+#include "storage/background/peer_health.h"
 #include "storage/stripes/reader_int.h"
 
 /* Some stripes of a span. It does not change once it is in the cache. */
@@ -185,7 +186,7 @@ static void ask_member(struct search *x, struct member *m)
 /* Returns false if no answer is worth waiting for. */
 static bool await_member(struct search *x)
 {
-    struct rpc_answer *a = rpc_batch_next(x->batch, env_now(x->s->env) + READER_TICK_NS);
+    struct rpc_answer *a = rpc_batch_next(x->batch, env_now(x->s->env) + PEER_TICK_NS);
     bool waits = false;
 
     for (struct member *m = x->members; m < x->members + x->n_members; m++) {
@@ -195,7 +196,7 @@ static bool await_member(struct search *x)
             m->answer = NULL;
             if (try_page(x, m, rpc_decode(a, &fragment_res_schema, &page), &page))
                 ask_member(x, m);
-        } else if (!a && m->answer && reader_prospect(x->s, m->req.store, m->asked_at, READER_SLOW_NS) == READ_HOPELESS) {
+        } else if (!a && m->answer && peer_read_prospect(x->s, m->req.store, m->asked_at, READER_SLOW_NS) == READ_HOPELESS) {
             m->answer = NULL;
             x->in_doubt = true;
         }

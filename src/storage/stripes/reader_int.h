@@ -11,7 +11,7 @@
 #include "storage/stripes/holders.h"
 #include "storage/stripes/reader.h"
 
-#define READER_TICK_NS (20 * NS_PER_MS) /* A fiber that waits for a node judges it at this interval. */
+#define READ_CALL_NS (10 * NS_PER_S)
 #define READER_SLOW_NS (300 * NS_PER_MS)
 
 enum { READER_REQUESTS_MAX = 256 }; /* in each stage; they have a fiber each */
@@ -25,7 +25,6 @@ struct read_share {
 struct stripe_reader {
     struct read_share replica, assembly, extents, ranges;
     struct read_flight *flights; /* These are on the fibers' stacks, which are abandoned only in the step that frees the reader. */
-    struct watched_node *nodes;
     struct known_span *spans; /* the cache of headers, oldest first */
     size_t span_bytes;
     struct block_version *versions; /* scratch space for those of one stripe */
@@ -65,17 +64,9 @@ typedef int stub_read_fn(struct fiber *f, struct storage_server *s, struct stub_
 /* Calls @fn, or takes the result of an identical call that is under way. */
 TC_MUST_CHECK int stub_read_merged(struct fiber *f, struct storage_server *s, struct stub_read *rd, stub_read_fn *fn);
 
-/* ---- reader_watch.c ---- */
-
 /* Sends a request, and returns its future answer, which belongs to the fiber. */
 struct rpc_answer *reader_ask(struct fiber *f, struct storage_server *s, struct rpc_batch *batch, uint64_t store, uint16_t type,
                               const void *body);
-void reader_heard(struct storage_server *s, uint64_t store, const struct rpc_answer *a);
-
-enum read_prospect { READ_EXPECTED, READ_LATE, READ_HOPELESS };
-/* Judges an unanswered request. A node is slow if it has answered no reader for @patience_ns since. */
-enum read_prospect reader_prospect(struct storage_server *s, uint64_t store, uint64_t asked_at, uint64_t patience_ns);
-void reader_forget_nodes(struct stripe_reader *r);
 
 /* ---- reader_find.c ---- */
 

@@ -2,6 +2,7 @@
 /* Reads blocks from one stripe. It fetches only the ranges of the data fragments that have them, and decodes those that it cannot get. */
 #include "common/base/block_checksum.h"
 #include "common/base/work.h"
+#include "storage/background/peer_health.h"
 #include "storage/stripes/reader_int.h"
 
 enum { INLINE_BLOCKS = 16 }; /* For more than this, a worker thread is worth its cost. */
@@ -134,7 +135,7 @@ static uint32_t judge_sources(struct range *r)
     uint32_t expected = r->have;
 
     for (struct source *src = r->sources; src < r->sources + r->n_sources; src++) {
-        const enum read_prospect p = src->state == ASKED ? reader_prospect(r->x->s, src->store, src->asked_at, READER_SLOW_NS) : READ_LATE;
+        const enum read_prospect p = src->state == ASKED ? peer_read_prospect(r->x->s, src->store, src->asked_at, READER_SLOW_NS) : READ_LATE;
 
         if (p == READ_HOPELESS)
             source_end(r, src, -TC_E_DEADLINE, NULL, NULL);
@@ -155,7 +156,7 @@ static void ask_sources(struct range *r)
             const struct fragment_req req = request_for(r, src);
 
             if (src->state != UNASKED || (expected >> src->index & 1) || (pass == ITSELF && src->index != r->index) ||
-                (pass != AVOIDED && reader_avoids(s, src->store)))
+                (pass != AVOIDED && peer_is_avoided(s, src->store)))
                 continue;
             src->state = ASKED;
             src->asked_at = env_now(s->env);
@@ -184,10 +185,10 @@ static bool await_source(struct range *r)
 
         source_end(r, src, status, data, &res);
     }
-    for (uint64_t wait = src->answer ? READER_TICK_NS : 0; (a = rpc_batch_next(r->batch, env_now(r->f->env) + wait)); wait = 0) {
+    for (uint64_t wait = src->answer ? PEER_TICK_NS : 0; (a = rpc_batch_next(r->batch, env_now(r->f->env) + wait)); wait = 0) {
         for (src = r->sources; src->answer != a;)
             src++;
-        reader_heard(r->x->s, src->store, a);
+        peer_note_read(r->x->s, src->store, a);
         source_end(r, src, rpc_decode(a, &fragment_res_schema, &res), a->payload, &res);
     }
     return true;

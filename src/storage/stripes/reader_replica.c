@@ -10,6 +10,7 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
+#include "storage/background/peer_health.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/reader_int.h"
@@ -54,7 +55,7 @@ static uint64_t likely_holder(struct storage_server *s, const struct stub_read *
     for (uint32_t i = 0; i < g->n; i++) {
         const uint64_t store = g->voters[span_position(rd->ino, span, g->n, index + i)];
 
-        if (!reader_avoids(s, store))
+        if (!peer_is_avoided(s, store))
             return store;
     }
     return 0;
@@ -84,14 +85,14 @@ static bool ask_holder(struct fiber *f, struct storage_server *s, struct stub_re
     if (read_result_encode(&req.blocks, rd->blocks, rd->count, &arena))
         a = reader_ask(f, s, batch, holder, MSG_STRIPE_READ, &req);
     wire_arena_fini(&arena);
-    while (a && !rpc_batch_next(batch, env_now(s->env) + READER_TICK_NS) &&
-           reader_prospect(s, holder, asked_at, 2 * READER_SLOW_NS) == READ_EXPECTED)
+    while (a && !rpc_batch_next(batch, env_now(s->env) + PEER_TICK_NS) &&
+           peer_read_prospect(s, holder, asked_at, 2 * READER_SLOW_NS) == READ_EXPECTED)
         ;
     if (!a || a->status < 0 || !matches_checksums(rd, a->payload)) {
         fiber_release(f, mark);
         return false;
     }
-    reader_heard(s, holder, a);
+    peer_note_read(s, holder, a);
     rd->data = a->payload;
     return true;
 }

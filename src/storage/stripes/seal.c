@@ -2,6 +2,7 @@
 /* Sends and serves SEAL, with which replicas give up the bytes of blocks that are in a complete stripe (PROTOCOL 23.7). */
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
+#include "storage/background/peer_health.h"
 #include "storage/chunks/chunk_seal.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/encoder.h"
@@ -64,7 +65,7 @@ static void send_to(struct fiber *f, struct span_round *r, const struct seal_req
         if (store == r->s->id.store)
             local = true;
         else
-            rpc_batch_send(batch, look_would_wait(r->s, store) ? NULL : server_peer(r->s, store), &q, rpc_answer_new(f));
+            rpc_batch_send(batch, peer_would_stall(r->s, store) ? NULL : server_peer(r->s, store), &q, rpc_answer_new(f));
     }
     if (local)
         round_repeat(r, serve(f, r->s, req));

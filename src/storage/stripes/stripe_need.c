@@ -3,6 +3,7 @@
 #include "storage/stripes/stripe_need.h"
 
 #include "common/base/work.h"
+#include "storage/background/peer_health.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/encoder.h"
 #include "storage/stripes/reader_int.h"
@@ -21,7 +22,7 @@ void holders_await_connections(struct holder_group *g)
 {
     g->patient = true;
     for (struct holder *h = g->of; h < g->of + g->n; h++)
-        h->status = !map_store_there(g->s->map, h->store) || look_would_wait(g->s, h->store) ? -TC_E_UNREACHABLE : 0;
+        h->status = !map_store_there(g->s->map, h->store) || peer_would_stall(g->s, h->store) ? -TC_E_UNREACHABLE : 0;
 }
 
 static bool can_supply(const struct listed_stripe *st, enum stripe_evidence evidence)
