@@ -29,7 +29,6 @@
 #include "storage/stripes/fragment_repair.h"
 
 #define RETRY_NS (500 * NS_PER_MS)
-#define STALLS_MAX 5 /* While a corrupt block waits for another replica, the delay doubles this often. */
 #define FULL_EVERY_NS (600 * NS_PER_S)
 #define QUICK_EVERY_NS (30 * NS_PER_S)
 #define UNSETTLED_NS (75 * NS_PER_S) /* The other replicas get this long to finish the trims that make a group differ. */
@@ -41,6 +40,8 @@
 #define DROP_AFTER_NS (30 * NS_PER_S)
 #define NO_SPACE_PROBE_NS (200 * NS_PER_MS) /* Groups take turns on a full disk, where most of what they fetch is refused. */
 #define SPACE_BACK_NS (3 * NS_PER_S) /* The other replicas get this long to finish the same trims, or their garbage would be copied back. */
+
+static const struct backoff_rule while_stalled = {.first_ms = 1000, .max_ms = 16000}; /* A corrupt block waits for another replica. */
 
 enum comparison { QUICK, FULL, AFTER_ABSENCE };
 
@@ -105,6 +106,7 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum g
     struct storage_server *s = r->s;
     struct pg_state *p = &r->pgs[pg];
     bool current = s->map->pgs[pg].epoch == epoch;
+    uint64_t delay = RETRY_NS;
 
     ASSERT(p->running && kind != WORK_NONE && kind != WORK_DIGEST);
     p->running = false;
@@ -112,7 +114,10 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum g
         status = former_pass_end(r, pg, kind, status);
     if (kind == WORK_DROP)
         r->scan_from = MIN(r->scan_from, (unsigned)PRIORITY_OTHER); /* Another may be waiting for its place. */
-    p->stalls = current && status == -TC_E_UNKNOWN_BLOCK ? (uint8_t)MIN(p->stalls + 1, STALLS_MAX) : 0;
+    if (current && status == -TC_E_UNKNOWN_BLOCK)
+        delay = backoff_fail(&p->stalls, while_stalled);
+    else
+        p->stalls = (struct backoff){0};
     if (p->no_quorum && status == 0)
         retry_without_quorum(r);
     p->no_quorum = current && status == -TC_E_NO_QUORUM && !p->quick;
@@ -129,13 +134,13 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum g
         want(r, pg, p->again ? WORK_DIGEST : WORK_NONE);
         r->done++;
     } else if (current && kind == WORK_DROP) {
-        p->retry_at = env_now(s->env) + former_retry_ns(&p->former);
+        p->retry_at = env_now(s->env) + p->former.retries.delay_ms * NS_PER_MS;
         if (former_must_stay(r, &s->map->pgs[pg]))
             want(r, pg, WORK_NONE);
     } else if (current) {
         if (p->routine)
             p->routine--;
-        p->retry_at = env_now(s->env) + (RETRY_NS << p->stalls);
+        p->retry_at = env_now(s->env) + delay;
         if (p->no_quorum || r->no_space_at) {
             r->probe_at = MAX(r->probe_at, env_now(s->env)) + (p->no_quorum ? PROBE_NS : NO_SPACE_PROBE_NS);
             p->retry_at = MAX(p->retry_at, r->probe_at);
@@ -347,7 +352,7 @@ double recovery_former_share(const struct storage_server *s)
     count_table_pass(r->n_drop ? r->n_pgs : 0, 0);
     for (uint32_t i = 0; r->n_drop && i < r->n_pgs; i++) {
         held += map_is_voter(&s->map->pgs[i], s->id.store);
-        going += r->pgs[i].want == WORK_DROP && !r->pgs[i].former.failures; /* What had to be kept promises no space. */
+        going += r->pgs[i].want == WORK_DROP && !r->pgs[i].former.retries.failures; /* What had to be kept promises no space. */
     }
     return held ? (double)going / (double)held : 0;
 }

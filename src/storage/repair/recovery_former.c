@@ -12,9 +12,9 @@
 #include "common/wire/survival.h"
 #include "storage/repair/recovery_int.h"
 
-#define RETRY_NS (500 * NS_PER_MS)
-#define DOUBLINGS_NEEDED 5      /* to 16 s: a drain may be waiting */
-#define DOUBLINGS_LAST_RESORT 8 /* to 128 s: only a read error that passes, or the file's deletion, changes anything */
+/* A drain may be waiting for a chunk that is needed. Only a read error that passes, or a deletion, changes a last resort. */
+static const struct backoff_rule while_needed = {.first_ms = 500, .max_ms = 16000};
+static const struct backoff_rule as_last_resort = {.first_ms = 500, .max_ms = 128000};
 
 /* ---- one chunk ---- */
 
@@ -106,7 +106,7 @@ bool former_must_stay(const struct recovery *r, const struct map_pg *pg)
 void former_rejoined(struct recovery *r, uint64_t pg)
 {
     set_kept(r, pg, 0);
-    r->pgs[pg].former.failures = 0;
+    r->pgs[pg].former.retries = (struct backoff){0};
 }
 
 int former_pass_end(struct recovery *r, uint64_t pg, enum group_work kind, int status)
@@ -123,14 +123,11 @@ int former_pass_end(struct recovery *r, uint64_t pg, enum group_work kind, int s
         former_set_remains(r, pg, REMAINS_SOME);
     if (status == 0 && f->keeping)
         status = -TC_E_UNKNOWN_BLOCK;
-    f->failures = status == 0 ? 0 : (uint8_t)MIN(f->failures + 1, DOUBLINGS_LAST_RESORT + 1);
+    if (status == 0)
+        f->retries = (struct backoff){0};
+    else
+        (void)backoff_fail(&f->retries, f->remains == REMAINS_LAST_RESORT ? as_last_resort : while_needed);
     return status;
-}
-
-uint64_t former_retry_ns(const struct former_replica *f)
-{
-    ASSERT(f->failures > 0);
-    return RETRY_NS << MIN(f->failures - 1, f->remains == REMAINS_LAST_RESORT ? DOUBLINGS_LAST_RESORT : DOUBLINGS_NEEDED);
 }
 
 /* ---- the leader ---- */

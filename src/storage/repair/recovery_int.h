@@ -9,6 +9,7 @@
 #pragma once
 
 #include "common/wire/classes.h"
+#include "storage/background/backoff.h"
 #include "storage/chunks/chunk_fragments.h"
 #include "storage/repair/compare.h"
 #include "storage/repair/retire.h"
@@ -37,7 +38,7 @@ struct former_replica {
     uint32_t keeping; /* the same, of the current pass */
     bool needed;      /* One of those is RETIRE_NEEDED. */
     uint8_t remains;  /* enum remains */
-    uint8_t failures; /* consecutive passes that left something */
+    struct backoff retries; /* consecutive passes that left something */
 };
 
 struct pg_state {
@@ -46,13 +47,13 @@ struct pg_state {
     uint64_t unsettled_at; /* when a quick comparison first left a difference to the next full one, or 0 */
     uint8_t want;    /* enum group_work */
     uint8_t routine; /* attempts left as a periodic comparison; 0 if there is a reason for the work */
-    uint8_t stalls;  /* attempts in a row that have failed only for corrupt blocks */
     bool quick;      /* The comparison is a quick one, which neither lists nor retries. */
     bool postponed;  /* A quick comparison has failed, so the group waits for the next full one. */
     bool again;      /* A reason to compare arose while a comparison was running. */
     bool running;
     bool endangered; /* A replica does not answer. */
     bool no_quorum;  /* at the last attempt */
+    struct backoff stalls; /* attempts in a row that have failed only for corrupt blocks */
     struct former_replica former;
     struct verified_range verified;
 };
@@ -143,7 +144,6 @@ void former_set_remains(struct recovery *r, uint64_t pg, enum remains remains);
 void former_rejoined(struct recovery *r, uint64_t pg); /* The node is a member again, and its purge is over. */
 /* Takes the result of a WORK_DROP or WORK_SHED in the current epoch. Returns @status, or an error if chunks were kept. */
 int former_pass_end(struct recovery *r, uint64_t pg, enum group_work kind, int status);
-uint64_t former_retry_ns(const struct former_replica *f); /* after a pass that has failed */
 
 /* recovery_holders.c */
 void holders_survey(struct recovery *r); /* after a map has become durable */

@@ -23,14 +23,15 @@
 #include "common/base/work.h"
 #include "common/store/kv_tree.h"
 #include "common/wire/map_work.h"
+#include "storage/background/backoff.h"
 #include "storage/chunks/chunk_file_gaps.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/scrub_int.h"
 
 #define HEALS_MAX 4
-#define RETRY_NS (500 * NS_PER_MS)
-#define RETRY_NS_MAX (30 * NS_PER_S)
-#define RETRY_SPACING_NS (10 * NS_PER_MS) /* With thousands of lost chunks, the delay grows further, to keep the attempts this far apart. */
+#define RETRY_MS 500u
+#define RETRY_MAX_MS 30000u
+#define RETRY_SPACING_MS 10u /* With thousands of lost chunks, the delay grows further, to keep the attempts this far apart. */
 #define CHECKPOINT_PAUSE_NS (10 * NS_PER_MS) /* for each chunk that could not be repaired */
 #define ACCEPT_NS (10 * NS_PER_S) /* An acceptance must not outlive its command for long, which repeats it as needed. */
 
@@ -53,7 +54,7 @@ struct patient {
     bool lost;   /* All replicas have answered since the last corruption, and none could repair it. A later outage does not undo that. */
     bool disturbed; /* More may have become corrupt since the leader was asked, so its answer proves nothing. */
     bool worsened;  /* More has become corrupt since the last heal began, which may not have asked the replicas about it. */
-    uint64_t delay;
+    struct backoff retries;
     uint64_t place[2]; /* its key in c->waiting: when it is due, and its turn, both big-endian; all zero if it is not there */
     uint64_t accepted_until; /* The operator has accepted the surviving versions for an attempt that starts before this time. */
     struct {            /* What the leader said after the loss. It is void if more may have been lost since. */
@@ -200,6 +201,7 @@ static void later(struct patient *p, bool failed)
 {
     struct scrub *c = p->c;
     uint64_t now = env_now(c->s->env);
+    struct backoff_rule rule = {.first_ms = RETRY_MS};
 
     ASSERT(p->busy && c->n_healing > 0 && !p->heal.work);
     c->n_healing--;
@@ -216,9 +218,8 @@ static void later(struct patient *p, bool failed)
             LOG_WARN("storage", "cannot repair a corrupt chunk yet; check that its other replicas are up", "ino=%llu index=%u",
                      (unsigned long long)p->key.ino, p->key.index);
     }
-    if (failed)
-        p->delay = MIN(MAX(2 * p->delay, RETRY_NS), MAX(RETRY_NS_MAX, c->n_failed * RETRY_SPACING_NS));
-    schedule(p, now + (failed ? p->delay : 0));
+    rule.max_ms = MAX(RETRY_MAX_MS, c->n_failed * RETRY_SPACING_MS);
+    schedule(p, now + (failed ? backoff_fail(&p->retries, rule) : 0));
     env_timer_set(c->s->env, &c->timer, now);
 }
 
@@ -375,7 +376,7 @@ static uint64_t checkpoint_failures(struct scrub *c, uint64_t now)
 {
     if (c->checkpoint_wanted && now >= c->checkpoint_after) {
         c->checkpoint_wanted = false;
-        c->checkpoint_after = now + MIN(c->n_failed * CHECKPOINT_PAUSE_NS, RETRY_NS_MAX);
+        c->checkpoint_after = now + MIN(c->n_failed * CHECKPOINT_PAUSE_NS, RETRY_MAX_MS * NS_PER_MS);
         chunk_store_checkpoint(c->s->cs);
     }
     return c->checkpoint_wanted ? c->checkpoint_after : UINT64_MAX;
@@ -391,7 +392,7 @@ uint64_t patients_run(struct scrub *c)
     if (!c->patients)
         return next;
     if (!s->map || !s->map->pgs || !s->registered)
-        return now + RETRY_NS;
+        return now + RETRY_MS * NS_PER_MS;
     while (c->n_healing < HEALS_MAX && (p = first_waiting(c))) {
         if (now < be64toh(p->place[0]) || !work_left(&budget))
             return MIN(next, MAX(now, be64toh(p->place[0])));
@@ -399,7 +400,7 @@ uint64_t patients_run(struct scrub *c)
         if (!is_ours(s, &p->key))
             patient_free(p); /* it goes, or is filled as a newcomer's */
         else if (fiber_start(&s->fibers, attempt, p) < 0)
-            return MIN(next, now + RETRY_NS);
+            return MIN(next, now + RETRY_MS * NS_PER_MS);
     }
     return next;
 }
@@ -502,7 +503,7 @@ void scrub_retry(struct storage_server *s, const struct chunk_key *key)
 
     if (!p)
         return;
-    p->delay = 0;
+    p->retries = (struct backoff){0};
     if (!p->busy)
         schedule(p, 0);
     env_timer_set(s->env, &p->c->timer, env_now(s->env));

@@ -93,7 +93,7 @@ static int fetch_from_replica(struct draft *d, uint32_t from)
     const struct span_round *r = d->r;
     const struct span_version *first = d->versions[from];
     struct replica_read *rd = replica_read_new(r->f, r->s);
-    unsigned tries = 0;
+    struct backoff tries = {0};
     int status;
 
     rd->item = (struct chunk_read){.key = {.ino = r->ino, .index = r->span * SPAN_CHUNKS + first->id.block / BLOCKS_PER_CHUNK},

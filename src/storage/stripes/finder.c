@@ -26,8 +26,9 @@ uint64_t finder_delay_ns(const struct finder *d, uint64_t seconds)
 
 static void back_off(const struct finder *d, struct finder_backoff *b, uint64_t max_s)
 {
-    b->delay_ns = MIN(2 * b->delay_ns + NS_PER_S, finder_delay_ns(d, max_s));
-    b->until = env_now(d->s->env) + b->delay_ns;
+    const struct backoff_rule rule = {.max_ms = (uint32_t)(finder_delay_ns(d, max_s) / NS_PER_MS), .step_ms = 1000};
+
+    b->until = env_now(d->s->env) + backoff_fail(&b->retries, rule);
 }
 
 static void wake(void *finder)
@@ -70,7 +71,7 @@ static int ask_for_batch(struct fiber *f, void *arg)
     const enum span_queue queue = ((struct batch_start *)arg)->queue;
     const bool pressed = d->urgent && span_list_next(d->list, SPAN_READY) != UINT64_MAX;
     struct finder_backoff *b = &d->queues[queue];
-    uint32_t failed, max = b->delay_ns || finder_gives_way(d) ? SAMPLE_MAX : SPAN_PAGE_MAX;
+    uint32_t failed, max = b->retries.delay_ms || finder_gives_way(d) ? SAMPLE_MAX : SPAN_PAGE_MAX;
     int n;
 
     if (pressed && (queue == SPAN_CHECK || queue == SPAN_REPEAT))
@@ -81,11 +82,11 @@ static int ask_for_batch(struct fiber *f, void *arg)
     if (queue == SPAN_READY && finder_gives_way(d))
         finder_batch_ended(d);
     if (n > (int)failed)
-        b->delay_ns /= 4;
+        b->retries.delay_ms /= 4;
     if (n < 0 || (queue >= SPAN_STALLED && 2 * (int)failed > n))
         back_off(d, b, n < 0 || (d->urgent && queue == SPAN_STALLED) ? ERROR_RETRY_MAX_S : RETRY_MAX_S);
     else
-        b->delay_ns = 0;
+        b->retries = (struct backoff){0};
     wake(d);
     return 0;
 }
@@ -187,7 +188,7 @@ static int walk(struct fiber *f, void *finder)
         d->notices.rest_until = env_now(f->env) + MIN(WALK_REST_FACTOR * (env_now(f->env) - began), WALK_REST_MAX_S * NS_PER_S);
         (void)notices_record(d); /* After a failure, a restart would only repeat the walk. */
         span_list_mark(d->list);
-        d->walks.delay_ns = d->closed.delay_ns = 0;
+        d->walks.retries = d->closed.retries = (struct backoff){0};
     }
     back_off(d, &d->closed, CLOSED_RETRY_MAX_S);
     d->walking = false;
@@ -213,7 +214,7 @@ static int fetch(struct fiber *f, void *finder)
     if (r < 0)
         back_off(d, &d->notices.retry, ERROR_RETRY_MAX_S);
     else
-        d->notices.retry.delay_ns = 0;
+        d->notices.retry.retries = (struct backoff){0};
     d->notices.fetching = false;
     wake(d);
     return 0;
@@ -297,9 +298,9 @@ static int finder_run(struct fiber *f, void *finder)
         if (r < 0)
             back_off(d, &d->errors, ERROR_RETRY_MAX_S);
         else
-            d->errors.delay_ns = 0;
+            d->errors.retries = (struct backoff){0};
         if (r < SPAN_PAGE_MAX)
-            (void)fiber_sleep_ms(f, GATHER_MS + d->errors.delay_ns / NS_PER_MS);
+            (void)fiber_sleep_ms(f, GATHER_MS + d->errors.retries.delay_ms);
     }
     return 0;
 }
@@ -358,8 +359,10 @@ void finder_scrub_ended(struct storage_server *s, uint64_t at)
 
 void finder_retry_soon(struct finder *d)
 {
-    for (struct finder_backoff *b = d->queues; b < d->queues + SPAN_QUEUES; b++)
-        *b = (struct finder_backoff){MIN(b->until, env_now(d->s->env) + NS_PER_S), MIN(b->delay_ns, NS_PER_S)};
+    for (struct finder_backoff *b = d->queues; b < d->queues + SPAN_QUEUES; b++) {
+        b->until = MIN(b->until, env_now(d->s->env) + NS_PER_S);
+        b->retries.delay_ms = MIN(b->retries.delay_ms, 1000U);
+    }
     wake(d);
 }
 

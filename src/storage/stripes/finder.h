@@ -2,13 +2,15 @@
 /* The state that the finder's files and pressure.c share (PROTOCOL 23.13). */
 #pragma once
 
+#include "storage/background/backoff.h"
 #include "storage/chunks/span_list.h"
 #include "storage/stripes/stripes.h"
 
 enum { ROUNDS_MAX = 6 }; /* at once on a node: enough to use every turn while others are listing */
 
 struct finder_backoff {
-    uint64_t until, delay_ns; /* in env_now() time */
+    uint64_t until; /* in env_now() time */
+    struct backoff retries;
 };
 
 struct finder_pace {

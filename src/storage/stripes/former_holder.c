@@ -8,13 +8,15 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/wire/map_work.h"
+#include "storage/background/backoff.h"
 #include "storage/background/peer_health.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/promise.h"
 
-#define RETRY_NS (500 * NS_PER_MS)
+static const struct backoff_rule retry_rule = {.first_ms = 500, .max_ms = 16000}; /* A drain may be waiting. */
+
 enum {
-    DOUBLINGS_MAX = 5,    /* to 16 s, because a drain may be waiting */
+    WARN_AFTER = 4,       /* failed visits in a row */
     AT_ONCE = 4,          /* fragments, so that reads and syncs overlap */
     SEARCH_PAUSE_MS = 10, /* between the pages of a search that will probably find nothing */
     NO_POSITION = UINT8_MAX,
@@ -23,7 +25,8 @@ enum {
 struct tracked {
     uint64_t id, epoch, retry_at;
     uint32_t last_resorts; /* the number of its former fragments, if the last visit has left no others */
-    uint8_t position, failures;
+    struct backoff retries;
+    uint8_t position;
     bool moving;
     bool due;        /* There is reason to expect former fragments. */
     bool unsearched; /* This member may have had another position before it started. */
@@ -354,11 +357,12 @@ static void visit_group(struct fiber *f, struct former_holder *h, struct tracked
     t->due = t->due || failed || (v.pause && v.found);
     t->owed = t->owed || (h->pause && t->due && (failed || t->epoch != was.epoch || h->pause != v.pause));
     if (t->epoch == was.epoch && h->pause == v.pause) {
-        if ((v.unfinished || v.last_resorts) && t->failures == DOUBLINGS_MAX - 1)
+        if ((v.unfinished || v.last_resorts) && t->retries.failures == WARN_AFTER)
             LOG_WARN("storage", "keeping fragments of a former position, because the current holders are corrupt or incomplete",
                      "layout=%llu group=%u", (unsigned long long)group_layout(t->id), group_number(t->id));
-        t->retry_at = env_now(f->env) + (RETRY_NS << t->failures);
-        t->failures = failed ? (uint8_t)MIN(t->failures + 1, DOUBLINGS_MAX) : 0;
+        t->retry_at = env_now(f->env) + backoff_fail(&t->retries, retry_rule);
+        if (!failed)
+            t->retries = (struct backoff){0};
     }
 }
 
@@ -411,7 +415,7 @@ static void on_timer(struct env_timer *timer)
     struct former_holder *h = container_of(timer, struct former_holder, timer);
 
     if (!h->running && fiber_start(&h->s->fibers, visit_groups, h) < 0)
-        env_timer_set(h->s->env, timer, env_now(h->s->env) + RETRY_NS);
+        env_timer_set(h->s->env, timer, env_now(h->s->env) + retry_rule.first_ms * NS_PER_MS);
 }
 
 void former_holder_note(struct storage_server *s, uint64_t group)
@@ -454,7 +458,8 @@ static struct tracked track(const struct former_holder *h, const struct tracked 
         t.unsearched = stored && it->group->epoch > 1;
     if (t.epoch != it->group->epoch || pause != h->pause) {
         t.owed = pause && (t.owed || t.due || t.unsearched || (stored && position != NO_POSITION && !map_is_c1(it->group, h->s->id.store)));
-        t.retry_at = t.last_resorts = t.failures = 0;
+        t.retry_at = t.last_resorts = 0;
+        t.retries = (struct backoff){0};
         t.spreading = false;
         t.spare = false;
     }

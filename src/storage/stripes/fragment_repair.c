@@ -12,23 +12,25 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/wire/map_work.h"
+#include "storage/background/backoff.h"
 #include "storage/background/peer_health.h"
 #include "storage/repair/look.h"
 
 #define SCAN_EVERY_NS (200 * NS_PER_MS)
 #define SAVE_EVERY_NS (500 * NS_PER_MS)
-#define RETRY_NS (250 * NS_PER_MS)
 #define RETRY_SPACING_NS (200 * NS_PER_MS) /* for each unrepaired fragment, whose every attempt reads a whole stripe */
 
 enum {
     WORKERS_MAX = 16,     /* Each holds a page of every member's listing. The turns limit how many of them copy. */
-    DOUBLINGS_MAX = 6,    /* of the delay between attempts */
     PERSISTENT = 4,       /* failures in a row */
+    HOPELESS = 6,         /* After so many, the delay is at its limit. */
     EPOCHS_TO_RETURN = 3, /* A node leaves a position, its successor is abandoned, and the node fills the vacancy. */
     RECORD_VERSION = 1,
     RECORD_HEAD = 24,
     RECORD_ENTRY = 17,
 };
+
+static const struct backoff_rule retry_rule = {.first_ms = 250, .max_ms = 16000};
 
 /* Gaps come first, because other nodes wait for them. Groups that keep failing come last, so that they cannot starve the others. */
 enum urgency { URGENCY_GAP, URGENCY_ENDANGERED, URGENCY_MOVE, URGENCY_OTHER, URGENCIES };
@@ -39,7 +41,8 @@ struct membership {
     struct fragment_key confirmed; /* as in struct group_pass */
     uint32_t damaged, unrepaired;  /* as in struct fragment_totals */
     struct salvaged_stripes *salvaged; /* among the damaged, or NULL; an outage does not disprove that, so this outlasts epochs */
-    uint8_t position, failures;
+    struct backoff retries;
+    uint8_t position;
     bool in_c1, complete, running;
     bool uncounted; /* It may have more corrupt fragments or placeholders than `damaged`. */
     bool noted;     /* One of them has been reported since the last count began. */
@@ -241,7 +244,8 @@ static struct membership membership_in(struct fragment_repair *r, const struct g
             m.confirmed = (struct fragment_key){0};
             m.uncounted = m.uncounted || m.running;
             m.running = false;
-            m.retry_at = m.failures = 0;
+            m.retry_at = 0;
+            m.retries = (struct backoff){0};
         }
     }
     m.complete = m.complete || (m.in_c1 && ((orderly && !fragment_losses(r->s->cs)) || !TC_RULE(HOLDER_GAP)));
@@ -316,7 +320,7 @@ static int complete(struct attempt *a)
     if (m && status == 0) {
         m->complete = a->r->unsaved = true;
         m->gap_closed_at = m->in_c1 ? env_now(a->r->s->env) : 0;
-        m->failures = 0;
+        m->retries = (struct backoff){0};
         a->r->totals.done++;
     }
     return status;
@@ -372,11 +376,11 @@ static void attempt(struct fiber *f, struct fragment_repair *r, struct membershi
     int completed, repaired;
 
     a.pass = (struct group_pass){.g = holder_group_new(f, r->s, m->group), .totals = &r->totals, .kind = m->in_c1 ? PASS_GAP : PASS_COPY,
-                                 .position = m->position, .persistent = m->complete && m->failures == DOUBLINGS_MAX,
+                                 .position = m->position, .persistent = m->complete && m->retries.failures >= HOPELESS,
                                  .confirmed = m->confirmed};
     ASSERT(a.pass.g && a.pass.g->epoch == m->epoch);
     m->running = true;
-    if (!m->failures)
+    if (!m->retries.failures)
         omit_silent(a.pass.g);
     completed = m->complete ? 0 : complete(&a);
     repaired = repair(&a);
@@ -384,13 +388,15 @@ static void attempt(struct fiber *f, struct fragment_repair *r, struct membershi
     if (!m)
         return;
     m->running = false;
-    m->retry_at = env_now(f->env) + (RETRY_NS << m->failures);
-    if (completed == 0 && m->failures == DOUBLINGS_MAX)
-        m->retry_at += fragment_repair_totals(r->s).unrepaired * RETRY_SPACING_NS;
-    if (completed < 0 || repaired < 0 || m->uncounted)
-        m->failures = (uint8_t)MIN(m->failures + 1, DOUBLINGS_MAX);
-    else
-        m->retry_at = m->failures = 0;
+    if (completed >= 0 && repaired >= 0 && !m->uncounted) {
+        m->retry_at = 0;
+        m->retries = (struct backoff){0};
+    } else {
+        const bool spaced = completed == 0 && m->retries.failures >= HOPELESS;
+
+        m->retry_at = env_now(f->env) + backoff_fail(&m->retries, retry_rule);
+        m->retry_at += spaced ? fragment_repair_totals(r->s).unrepaired * RETRY_SPACING_NS : 0;
+    }
 }
 
 /* ---- scheduling ---- */
@@ -414,7 +420,7 @@ static bool lacks_member(struct storage_server *s, uint64_t group)
 
 static bool is_as_urgent(const struct fragment_repair *r, const struct membership *m, enum urgency urgency)
 {
-    if (urgency == URGENCY_OTHER || m->failures >= PERSISTENT)
+    if (urgency == URGENCY_OTHER || m->retries.failures >= PERSISTENT)
         return urgency == URGENCY_OTHER;
     if (m->complete)
         return urgency == URGENCY_ENDANGERED && (m->noted || m->damaged);

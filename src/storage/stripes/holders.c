@@ -129,7 +129,7 @@ int holders_call(const struct holder_group *g, struct holder_call *calls, uint32
 {
     uint64_t stores[HOLDERS_MAX];
     uint32_t left = (1U << n) - 1;
-    unsigned tries = 0;
+    struct backoff tries = {0};
     int status;
 
     ASSERT(n <= HOLDERS_MAX);

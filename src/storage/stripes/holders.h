@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "storage/background/backoff.h"
 #include "storage/chunks/fragment_store.h"
 #include "storage/stripes/stripe_codec.h"
 #include "storage/stripes/stripes.h"
@@ -115,8 +116,8 @@ TC_MUST_CHECK int stripe_turn(struct fiber *f, struct storage_server *s);
 TC_MUST_CHECK int stripe_turn_for_round(struct fiber *f, struct storage_server *s, bool urgent);
 /* Runs @fn on a worker thread, and waits for it. */
 void stripe_job(struct fiber *f, struct storage_server *s, void (*fn)(void *arg), void *arg);
-/* Waits after a peer's BACKPRESSURE. *@tries starts at 0. Returns false if the caller should give up instead. */
-bool stripe_back_off(struct fiber *f, unsigned *tries);
+/* Waits after a peer's BACKPRESSURE. @tries starts zeroed. Returns false if the caller should give up instead. */
+bool stripe_back_off(struct fiber *f, struct backoff *tries);
 
 /* ---- holder.c ---- */
 

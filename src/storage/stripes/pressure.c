@@ -26,7 +26,7 @@ static struct finder *active(const struct storage_server *s)
 /* Whether the tallies are incomplete for now. A walk that fails must not make anybody wait. */
 static bool is_examining(const struct finder *d)
 {
-    return d->examined != d->s->map->classes->last_command && !d->walks.delay_ns && !d->errors.delay_ns;
+    return d->examined != d->s->map->classes->last_command && !d->walks.retries.delay_ms && !d->errors.retries.delay_ms;
 }
 
 static uint64_t due_bytes(const struct span_tally *t)

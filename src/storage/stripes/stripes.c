@@ -7,7 +7,6 @@
 #define TURN_BYTES (UINT64_C(16) << 20) /* Recoding 4+2 holds the blocks, an old stripe and a new one. */
 #define TURNS_MAX UINT64_C(4)
 #define HURRY_NS (10 * NS_PER_S) /* After a repair or an urgent round wants a turn, no round holds one while it awaits a shift. */
-#define BACK_OFF_MS UINT64_C(10)
 #define BACK_OFF_TRIES 8
 
 struct stripe_turn {
@@ -95,9 +94,11 @@ void stripe_job(struct fiber *f, struct storage_server *s, void (*fn)(void *arg)
     s->busy--;
 }
 
-bool stripe_back_off(struct fiber *f, unsigned *tries)
+bool stripe_back_off(struct fiber *f, struct backoff *tries)
 {
-    return *tries < BACK_OFF_TRIES && fiber_sleep_ms(f, BACK_OFF_MS << (*tries)++) == 0;
+    const struct backoff_rule rule = {.first_ms = 10, .max_ms = UINT32_MAX};
+
+    return tries->failures < BACK_OFF_TRIES && fiber_sleep_until(f, env_now(f->env) + backoff_fail(tries, rule)) == 0;
 }
 
 void stripes_open(struct storage_server *s)
