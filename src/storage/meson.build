@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 storage_lib = static_library('tc_storage', files(
+  'background/local_store.c',
   'background/peer_health.c',
   'chunks/chunk_batch.c',
   'chunks/chunk_damage.c',

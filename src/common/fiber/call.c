@@ -125,13 +125,20 @@ static void attempt(struct request *r, uint64_t now)
         request_end(r, status);
 }
 
+static void request_expire(struct request *r)
+{
+    if (r->query.watched)
+        rpc_mark_silent(r->call.link);
+    request_end(r, (r->query.probe ? transmit(r) == 0 : r->answer->sent) ? -TC_E_DEADLINE : -TC_E_UNREACHABLE);
+}
+
 /* Does what is due, and returns the time of the request's next resend or deadline. */
 static uint64_t request_tend(struct request *r, uint64_t now)
 {
     if (fiber_cancelled(r->batch->f))
         request_end(r, -TC_E_CANCELLED);
     else if (now >= r->query.deadline)
-        request_end(r, (r->query.probe ? transmit(r) == 0 : r->answer->sent) ? -TC_E_DEADLINE : -TC_E_UNREACHABLE);
+        request_expire(r);
     else if (now >= r->send_at)
         attempt(r, now);
     return MIN(r->send_at, r->query.deadline);
@@ -176,6 +183,12 @@ void rpc_batch_send(struct rpc_batch *b, struct rpc_link *link, const struct rpc
     rpc_expect(link, &r->call);
     r->frame = encode(q, link, r->call.id);
     attempt(r, env_now(b->f->env));
+}
+
+void rpc_batch_hurry(struct rpc_batch *b, uint64_t ns)
+{
+    for (struct request *r = b->pending; r; r = r->next)
+        r->query.deadline = MIN(r->query.deadline, env_now(b->f->env) + ns);
 }
 
 struct rpc_answer *rpc_batch_next(struct rpc_batch *b, uint64_t until)

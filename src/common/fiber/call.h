@@ -25,6 +25,7 @@ struct rpc_query {
     uint64_t resend_ns; /* An unanswered request is repeated after this time ... */
     unsigned backoff;   /* ... which doubles up to this many times. */
     bool probe;         /* At the deadline one more copy is sent, and the status is UNREACHABLE if the port does not take it. */
+    bool watched;       /* A missed deadline marks the link as silent (rpc_mark_silent()). */
 };
 
 struct rpc_answer {
@@ -62,5 +63,7 @@ struct rpc_batch *rpc_batch_new(struct fiber *f);
  * Until then its status is DEADLINE. The caller ends with rpc_answers_fini(), unless the answer is from rpc_answer_new().
  */
 void rpc_batch_send(struct rpc_batch *b, struct rpc_link *link, const struct rpc_query *q, struct rpc_answer *answer);
+/* Enough have answered, so the requests that are under way get at most @ns more. */
+void rpc_batch_hurry(struct rpc_batch *b, uint64_t ns);
 /* Waits for a request to end, and returns its answer. Returns NULL if none is left, or at the env_now() time @until, unless that is 0. */
 struct rpc_answer *rpc_batch_next(struct rpc_batch *b, uint64_t until);

@@ -46,6 +46,25 @@ bool peer_is_absent(struct storage_server *s, uint64_t store, enum silence windo
     return link ? peer_link_is_silent(link, window) : store != s->id.store;
 }
 
+void peer_send(struct rpc_batch *batch, struct storage_server *s, uint64_t store, uint16_t type, const void *body, struct buf *payload,
+               uint64_t timeout_ns, struct rpc_answer *answer)
+{
+    const struct rpc_query q = {.type = type, .body = body, .payload = payload, .deadline = env_now(s->env) + timeout_ns, .watched = true};
+
+    ASSERT(store != s->id.store);
+    rpc_batch_send(batch, server_peer(s, store), &q, answer);
+}
+
+struct rpc_answer *peer_ask(struct fiber *f, struct storage_server *s, uint64_t store, uint16_t type, const void *body,
+                            uint64_t timeout_ns)
+{
+    struct rpc_answer *answer = rpc_answer_new(f);
+    struct rpc_batch *batch = rpc_batch_new(f);
+
+    peer_send(batch, s, store, type, body, NULL, timeout_ns, answer);
+    return rpc_batch_next(batch, 0);
+}
+
 void peer_mark_silent(struct storage_server *s, uint64_t store)
 {
     struct rpc_link *link = server_peer(s, store);

@@ -24,6 +24,12 @@ bool peer_link_is_silent(const struct rpc_link *link, enum silence window);
 bool peer_is_silent(struct storage_server *s, uint64_t store, enum silence window);
 /* The same, but a peer without an address counts too. */
 bool peer_is_absent(struct storage_server *s, uint64_t store, enum silence window);
+/* Sends a request once, to be answered within @timeout_ns. A peer that misses that deadline becomes silent. @payload may be NULL. */
+void peer_send(struct rpc_batch *batch, struct storage_server *s, uint64_t store, uint16_t type, const void *body, struct buf *payload,
+               uint64_t timeout_ns, struct rpc_answer *answer);
+/* The same for a single request without a payload. It waits for the answer, which belongs to the fiber. */
+struct rpc_answer *peer_ask(struct fiber *f, struct storage_server *s, uint64_t store, uint16_t type, const void *body,
+                            uint64_t timeout_ns);
 /* For callers that have their own evidence of a failure. */
 void peer_mark_silent(struct storage_server *s, uint64_t store);
 /* Whether a round of requests should skip the peer (SILENCE_ROUND). If so, a probe renews or ends the silence. */

@@ -24,6 +24,7 @@
 #include "common/store/kv_tree.h"
 #include "common/wire/map_work.h"
 #include "storage/background/backoff.h"
+#include "storage/background/local_store.h"
 #include "storage/chunks/chunk_file_gaps.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/scrub_int.h"
@@ -65,7 +66,6 @@ struct patient {
         uint64_t corrupt; /* ... and the node's count of corrupt blocks, when the leader was last asked */
     } bound;
     struct heal heal;
-    struct chunk_drop_op drop;
 };
 
 static void unschedule(struct patient *p)
@@ -243,18 +243,6 @@ static int heal(struct fiber *f, struct patient *p, bool idle, bool clean, bool 
     return r;
 }
 
-static void on_dropped(struct chunk_drop_op *op, int status)
-{
-    fiber_complete(op->owner, status, (struct fiber_reply){0});
-}
-
-static void drop(struct fiber *f, struct patient *p)
-{
-    p->drop = (struct chunk_drop_op){.key = p->key, .done = on_dropped, .owner = f};
-    if (chunk_store_drop(p->c->s->cs, &p->drop) == 0)
-        (void)fiber_await(f);
-}
-
 /*
  * Clears the unknown blocks and history that can no longer matter to anybody (PROTOCOL 4.13). A trim cannot do so, because it may be older
  * than the version that was lost.
@@ -326,7 +314,7 @@ static void settle(struct fiber *f, struct patient *p, uint32_t bare)
     }
     accepted = alive && res.held.n == 1 && !p->disturbed && take_acceptance(p, writer);
     if (res.states.p[0] == INO_DEAD)
-        drop(f, p);
+        (void)!local_drop(f, p->c->s, p->key); /* After a failure, the chunk stays a patient. */
     else if (alive && (!writer || !TC_RULE(ALIVE_WAITS)))
         (void)heal(f, p, true, clean, accepted);
     else

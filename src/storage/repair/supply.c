@@ -8,6 +8,7 @@
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/base/work.h"
+#include "storage/background/local_store.h"
 #include "storage/stripes/stripe_format.h"
 #include "storage/stripes/stripes.h"
 
@@ -18,7 +19,7 @@ struct supply {
     uint8_t sums[BLOCKS_PER_CHUNK][8];
     bool taken[BLOCKS_PER_CHUNK];
     struct chunk_write writes[BLOCKS_PER_CHUNK];
-    struct chunk_write_op op;
+    uint32_t n;
 };
 
 /* The same bytes may be corrupt under several versions, of which one pass repairs one. */
@@ -29,35 +30,28 @@ static void consider(void *supply, uint32_t b, const struct chunk_block *was)
     if (b >= x->bytes->len / BLOCK_SIZE || x->taken[b] || get64(x->sums[b]) != was->sum)
         return;
     x->taken[b] = true;
-    x->writes[x->op.n++] = (struct chunk_write){.key = x->key, .first = b, .count = 1, .vepoch = was->vepoch, .vseq = was->vseq,
+    x->writes[x->n++] = (struct chunk_write){.key = x->key, .first = b, .count = 1, .vepoch = was->vepoch, .vseq = was->vseq,
                                                 .flags = WRITE_REPAIR, .sums = x->sums[b], .data = x->bytes->data + (size_t)b * BLOCK_SIZE};
-}
-
-static void written(struct chunk_write_op *op)
-{
-    fiber_complete(container_of(op, struct supply, op)->f, 0, (struct fiber_reply){0});
 }
 
 /* Returns 1 if it has repaired something, so that another pass may find more. */
 static int pass(struct storage_server *s, struct supply *x, struct buf *payload)
 {
     const uint32_t before = chunk_store_unknown(s->cs, &x->key, NULL);
+    int r;
 
     if (!map_is_c1(&s->map->pgs[x->key.pg], s->id.store))
         return 0;
     memset(x->taken, 0, sizeof x->taken);
-    x->op = (struct chunk_write_op){.items = x->writes, .payload = payload, .done = written};
+    x->n = 0;
     chunk_store_each_corrupt(s->cs, &x->key, consider, x);
-    if (!x->op.n)
+    if (!x->n)
         return 0;
-    chunk_store_write(s->cs, &x->op);
-    (void)fiber_await(x->f);
-    for (uint32_t i = 0; i < x->op.n; i++) {
-        if (x->writes[i].status < 0)
-            return x->writes[i].status;
-    }
+    r = local_write(x->f, s, x->writes, x->n, payload);
+    if (r < 0)
+        return r;
     LOG_WARN("storage", "repaired corrupt blocks from a copy that an administrator has supplied", "ino=%llu index=%u blocks=%u",
-             (unsigned long long)x->key.ino, x->key.index, x->op.n);
+             (unsigned long long)x->key.ino, x->key.index, x->n);
     return chunk_store_unknown(s->cs, &x->key, NULL) < before;
 }
 
