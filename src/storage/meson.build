@@ -60,7 +60,6 @@ storage_lib = static_library('tc_storage', files(
   'repair/recovery_holders.c',
   'repair/file_gaps.c',
   'repair/refill.c',
-  'repair/refill_files.c',
   'repair/quarantine_blocks.c',
   'repair/retire.c',
   'repair/retire_judge.c',

@@ -3,102 +3,81 @@
  * Closes the gaps that a salvage has left in the index (PROTOCOL 4.15), for one placement group at a time. It only finds out what was
  * lost, and marks that as unknown. The ordinary repair (scrub_repair.c) then restores it.
  *
- *   IDLE ──► READING, a chunk at a time ──► IDLE      Packed data may be lost, which reading the blocks reveals.
- *     └────► LISTING, a page at a time ───► IDLE      Rows may be lost, so the other replicas are asked which chunks exist.
- *
- * If too few replicas can tell, the group is set aside. After the last group, the leader is asked about all of those (refill_files.h), and
- * the next round closes their gaps. During the comparison after a restore, the leader refuses to answer, and the groups stay set aside.
+ * Reading the blocks reveals lost packed data. For lost rows, the other replicas are asked which chunks exist. If too few of them can tell,
+ * the group is set aside. After the last group, the leader is asked about all of those, and the next round closes their gaps. During the
+ * comparison after a restore, the leader refuses to answer, and the groups stay set aside.
  */
 #include "storage/repair/refill.h"
 
 #include "common/base/log.h"
+#include "common/base/work.h"
+#include "storage/background/local_store.h"
 #include "storage/background/peer_health.h"
 #include "storage/chunks/chunk_digests.h"
-#include "storage/repair/refill_files.h"
+#include "storage/chunks/chunk_file_gaps.h"
+#include "storage/chunks/chunk_gaps.h"
 
 #define CALL_NS (2 * NS_PER_S)
-#define RETRY_NS (250 * NS_PER_MS)
-#define LEADER_RETRY_NS (2 * NS_PER_S)
+#define RETRY_MS 250
+#define LEADER_RETRY_MS 2000
 #define PAGE_CHUNKS 256u
 #define SKIP_CHUNKS 128u
+#define NOTE_ROWS 4u /* A placeholder takes one lookup, and three rows that are written only at the end of the step. */
+#define GAP_ROWS 8u  /* A file gap is written at once, together with the totals. */
 
-enum refill_state { IDLE, READING, LISTING };
+enum { SET_ASIDE = 1 };
 
-struct refill { /* NOLINT(clang-analyzer-optin.performance.Padding): a node has only one. */
+struct refill {
     struct storage_server *s;
-    struct env_timer timer;
-    enum refill_state state;
-    uint64_t pg;
-    bool closed_any; /* since the last comparison was started */
-    struct chunk_span span;
-    struct chunk_key after; /* the last chunk that was read or listed, if @resume is set */
-    bool resume;
-
-    struct chunk_read item;
-    struct chunk_read_op read;
-    bool reading;
-    bool skipping; /* The last chunk was a placeholder. */
-
-    struct rpc_call call;
-    uint64_t epoch;
-    uint64_t peers[PG_VOTERS_MAX];
-    uint32_t n_peers, at;
-    uint32_t complete, failed; /* peers that have listed the span and have no gap of their own; peers that have not listed it */
-    bool partial;              /* The current peer has a gap. */
-    bool replaced;             /* A member has been replaced, so it never answers. */
-
+    struct fiber *f;
     struct chunk_span *unlisted; /* for each group, the part of its gap that only the metadata can list; NULL if there is none */
     bool leader_listed;          /* all of those */
-    struct refill_files files;
 };
 
-static void wake(struct refill *f, uint64_t delay_ns)
+/* The position in a span: the last chunk that was read or listed, if `resume` is set. */
+struct cursor {
+    struct chunk_key after;
+    bool resume;
+};
+
+static struct cursor cursor_before(uint64_t pg, const struct chunk_key *first)
 {
-    env_timer_set(f->s->env, &f->timer, env_now(f->s->env) + delay_ns);
+    return (struct cursor){{pg, first->ino - (first->index == 0), first->index - 1, 0}, first->ino || first->index};
 }
 
-static void end(struct refill *f, int status)
+/* Waits for @ms, and then until the node is able to work. After a fatal error, that is never. */
+static void pause_ms(const struct refill *x, uint64_t ms)
 {
-    if (status == 0)
-        status = chunk_store_gap_close(f->s->cs, f->pg, f->state == READING);
-    f->closed_any = f->closed_any || status == 0;
-    f->pg += status < 0;
-    f->state = IDLE;
-    wake(f, status < 0 ? RETRY_NS : 0);
+    const struct storage_server *s = x->s;
+
+    (void)fiber_sleep_ms(x->f, ms);
+    while (s->fatal_told || !s->map || !s->map->pgs || !s->registered)
+        (void)fiber_sleep_ms(x->f, RETRY_MS);
 }
 
-static void rewind_span(struct refill *f)
+static int commit(const struct refill *x, int status)
 {
-    const struct chunk_key *first = &f->span.first;
+    const int r = chunk_store_gap_commit(x->s->cs);
 
-    f->resume = first->ino || first->index;
-    f->after = (struct chunk_key){f->pg, first->ino - (first->index == 0), first->index - 1, 0};
+    return r < 0 ? r : status;
 }
 
 /* ---- packed data ---- */
 
-static void read_done(struct chunk_read_op *op);
-
-static void read_chunk(struct refill *f, uint32_t below)
+static int read_chunk(const struct refill *x, struct chunk_key key)
 {
-    f->item = (struct chunk_read){.key = f->after, .count = INDEX_PACKED_BLOCKS, .data = true, .below = below};
-    f->read = (struct chunk_read_op){.items = &f->item, .n = 1, .done = read_done};
-    f->reading = true;
-    chunk_store_read(f->s->cs, &f->read);
-}
+    const size_t mark = fiber_mark(x->f);
+    struct chunk_read item = {.key = key, .count = INDEX_PACKED_BLOCKS, .data = true};
+    int r;
 
-static void read_done(struct chunk_read_op *op)
-{
-    struct refill *f = container_of(op, struct refill, read);
+    do {
+        const struct chunk_read *result = local_read(x->f, x->s, &item, 1, false)->items;
 
-    chunk_read_op_fini(op);
-    f->reading = false;
-    if (f->item.status < 0)
-        end(f, f->item.status);
-    else if (f->item.older)
-        read_chunk(f, f->item.older);
-    else
-        wake(f, 0);
+        r = result->status;
+        item.below = result->older;
+        fiber_release(x->f, mark);
+    } while (r == 0 && item.below);
+    return r;
 }
 
 /* Such a chunk has no data to lose, and a sparse file can have thousands. */
@@ -107,287 +86,293 @@ static bool is_placeholder(const struct chunk_digest *d)
     return d->damaged && !d->blocks;
 }
 
-static void read_next(struct refill *f)
+static int read_span(const struct refill *x, uint64_t pg, struct chunk_span span)
 {
-    struct chunk_digest page[SKIP_CHUNKS];
-    uint32_t n = f->skipping ? SKIP_CHUNKS : 1, at = 0;
-    bool eof;
-    int r = chunk_store_manifest(f->s->cs, f->pg, f->resume ? &f->after : NULL, page, &n, &eof);
+    struct cursor c = cursor_before(pg, &span.first);
+    bool skipping = false;
+    int r = 0;
 
-    while (r == 0 && at + 1 < n && is_placeholder(&page[at]))
-        at++;
-    if (r < 0 || n == 0 || chunk_key_cmp(&page[at].key, &f->span.last) > 0) {
-        end(f, r);
-        return;
+    while (r == 0) {
+        struct chunk_digest page[SKIP_CHUNKS];
+        uint32_t n = skipping ? SKIP_CHUNKS : 1, at = 0;
+
+        pause_ms(x, 0);
+        r = chunk_store_manifest(x->s->cs, pg, c.resume ? &c.after : NULL, page, &n, &(bool){false});
+        while (r == 0 && at + 1 < n && is_placeholder(&page[at]))
+            at++;
+        if (r < 0 || n == 0 || chunk_key_cmp(&page[at].key, &span.last) > 0)
+            break;
+        c = (struct cursor){page[at].key, true};
+        skipping = is_placeholder(&page[at]);
+        r = skipping ? 0 : read_chunk(x, c.after);
     }
-    f->after = page[at].key;
-    f->resume = true;
-    f->skipping = is_placeholder(&page[at]);
-    if (f->skipping)
-        wake(f, 0);
-    else
-        read_chunk(f, 0);
+    return r;
 }
 
 /* ---- rows ---- */
 
-/*
- * Whether the gap can be closed if @more further peers list it completely. A read quorum of the others has every chunk that was
- * acknowledged. Without one, all of them have to answer, and the traces or the metadata supply the rest.
- */
-static bool is_enough(const struct refill *f, uint32_t more)
-{
-    return f->complete + more >= heal_sources(&f->s->map->pgs[f->pg]) || !f->failed;
-}
-
-static void close_rows(struct refill *f)
-{
-    chunk_store_gap_listed(f->s->cs, f->pg);
-    end(f, 0);
-}
-
-static void pass_over(struct refill *f)
-{
-    f->pg++;
-    f->state = IDLE;
-    wake(f, 0);
-}
-
-/* A replaced node may return with data that a lost row has superseded, so traces are not enough without its answer. */
-static void list_end(struct refill *f)
-{
-    struct storage_server *s = f->s;
-    struct chunk_span unlisted = f->replaced ? f->span : chunk_store_gap(s->cs, f->pg).untraced;
-
-    if (!is_enough(f, 0)) {
-        end(f, -TC_E_NO_QUORUM);
-    } else if (f->complete >= heal_sources(&s->map->pgs[f->pg]) || !unlisted.any) {
-        close_rows(f);
-    } else {
-        if (!f->unlisted)
-            f->unlisted = tc_calloc(s->map->pg_count, sizeof(*f->unlisted));
-        if (!f->leader_listed) /* Otherwise it waits for the next round. */
-            f->unlisted[f->pg] = unlisted;
-        pass_over(f);
-    }
-}
-
-static void peer_done(struct refill *f, int status)
-{
-    f->complete += status == 0 && !f->partial;
-    f->failed += status < 0;
-    f->partial = false;
-    f->at++;
-    rewind_span(f);
-    if (status < 0 && !is_enough(f, f->n_peers - f->at))
-        end(f, status);
-    else
-        wake(f, 0);
-}
-
 /* Returns 1 if the page reaches the end of the span. */
-static int take_page(struct refill *f, const struct manifest_res *res)
+static int take_page(const struct refill *x, const struct manifest_res *res, struct chunk_span span, struct cursor *c)
 {
-    if (res->pg_epoch != f->epoch || (!res->eof && !res->items.n))
-        return -TC_E_STALE_EPOCH;
-    f->partial = f->partial || res->partial;
     for (uint32_t i = 0; i < res->items.n; i++) {
-        struct chunk_key key = {f->pg, res->items.items[i].ino, res->items.items[i].index, 0};
+        const struct chunk_key key = {c->after.pg, res->items.items[i].ino, res->items.items[i].index, 0};
         int r;
 
-        if (f->resume && chunk_key_cmp(&key, &f->after) <= 0)
+        if (c->resume && chunk_key_cmp(&key, &c->after) <= 0)
             return -TC_E_BAD_MESSAGE;
-        if (chunk_key_cmp(&key, &f->span.last) > 0)
+        if (chunk_key_cmp(&key, &span.last) > 0)
             return 1;
-        r = chunk_store_gap_note(f->s->cs, &key);
+        r = chunk_store_gap_note(x->s->cs, &key);
         if (r < 0)
             return r;
-        f->after = key;
-        f->resume = true;
+        *c = (struct cursor){key, true};
     }
     return res->eof;
 }
 
-static void on_page(struct rpc_call *call, const struct rpc_reply *reply)
+/* Returns 1 if @store has listed the span and has no gap of its own, 0 if it has a gap, or an error. */
+static int list_peer(const struct refill *x, uint64_t pg, uint64_t epoch, uint64_t store, struct chunk_span span)
 {
-    struct refill *f = container_of(call, struct refill, call);
-    struct wire_arena a = {0};
-    struct manifest_res res;
-    int r = reply->status, committed;
+    struct cursor c = cursor_before(pg, &span.first);
+    bool partial = false;
+    int r = 0;
 
-    if (f->s->closing)
-        return;
-    if (r == 0)
-        r = wire_decode(reply->body, &manifest_res_schema, &a, &res);
-    if (r == 0)
-        r = take_page(f, &res);
-    committed = chunk_store_gap_commit(f->s->cs);
-    r = committed < 0 ? committed : r;
-    wire_arena_fini(&a);
-    if (r == 0)
-        wake(f, 0);
-    else
-        peer_done(f, MIN(r, 0));
-}
+    for (const size_t mark = fiber_mark(x->f); r == 0; fiber_release(x->f, mark)) {
+        struct manifest_req req = {.pg = pg, .pg_epoch = epoch, .max = PAGE_CHUNKS, .after_ino = c.after.ino, .after_index = c.after.index,
+                                   .resume = c.resume, .partial = true, .store = store};
+        struct manifest_res res;
 
-static void list_next(struct refill *f)
-{
-    struct storage_server *s = f->s;
-    struct manifest_req req = {.barrier = s->map->epoch, .pg = f->pg, .pg_epoch = f->epoch, .max = PAGE_CHUNKS, .after_ino = f->after.ino,
-                               .after_index = f->after.index, .resume = f->resume, .partial = true};
-    struct rpc_link *link;
-
-    if (s->map->pgs[f->pg].epoch != f->epoch) {
-        end(f, -TC_E_STALE_EPOCH);
-        return;
+        pause_ms(x, 0);
+        if (x->s->map->pgs[pg].epoch != epoch)
+            return -TC_E_STALE_EPOCH;
+        req.barrier = x->s->map->epoch;
+        r = rpc_decode(peer_ask(x->f, x->s, store, MSG_MANIFEST, &req, CALL_NS), &manifest_res_schema, &res);
+        if (r == 0 && (res.pg_epoch != epoch || (!res.eof && !res.items.n)))
+            r = -TC_E_STALE_EPOCH;
+        partial = partial || (r == 0 && res.partial);
+        r = commit(x, r < 0 ? r : take_page(x, &res, span, &c));
     }
-    if (f->at == f->n_peers || f->complete >= heal_sources(&s->map->pgs[f->pg])) {
-        list_end(f);
-        return;
-    }
-    req.store = f->peers[f->at];
-    link = server_peer(s, req.store);
-    f->call.done = on_page;
-    if (link)
-        rpc_call(link, &f->call, MSG_MANIFEST, &manifest_req_schema, &req, NULL, CALL_NS);
-    else
-        peer_done(f, -TC_E_UNREACHABLE);
+    return r < 0 ? r : !partial;
 }
 
 /* Silent peers come first, so that an attempt that cannot succeed ends before anything has been listed. */
-static void list_begin(struct refill *f)
+static uint32_t peers_of(struct storage_server *s, const struct map_pg *pg, uint64_t out[PG_VOTERS_MAX], bool *ret_replaced)
 {
-    const struct map_pg *pg = &f->s->map->pgs[f->pg];
+    uint32_t n = 0;
 
-    f->epoch = pg->epoch;
-    f->n_peers = f->at = f->complete = f->failed = 0;
-    f->partial = f->replaced = false;
     for (unsigned v = 0; v < pg->n; v++) {
-        struct rpc_link *link;
-
-        if (pg->voters[v] == f->s->id.store)
+        if (pg->voters[v] == s->id.store)
             continue;
-        if (!map_store_there(f->s->map, pg->voters[v])) {
-            f->replaced = true;
+        if (!map_store_there(s->map, pg->voters[v])) {
+            *ret_replaced = true;
             continue;
         }
-        link = server_peer(f->s, pg->voters[v]);
-        f->peers[f->n_peers++] = pg->voters[v];
-        if (!link || peer_link_is_silent(link, SILENCE_BRIEF)) {
-            f->peers[f->n_peers - 1] = f->peers[0];
-            f->peers[0] = pg->voters[v];
+        out[n++] = pg->voters[v];
+        if (peer_is_absent(s, pg->voters[v], SILENCE_BRIEF)) {
+            out[n - 1] = out[0];
+            out[0] = pg->voters[v];
         }
     }
+    return n;
 }
 
-/* ---- choosing the next gap ---- */
-
-static void files_done(struct refill_files *pass, int status)
+/*
+ * A read quorum of the others has every chunk that was acknowledged. Without one, all of them have to answer, and the traces or the
+ * metadata supply the rest. Returns SET_ASIDE if the metadata is needed.
+ */
+static int list_span(struct refill *x, uint64_t pg, struct chunk_span span)
 {
-    struct refill *f = container_of(pass, struct refill, files);
+    struct storage_server *s = x->s;
+    const struct map_pg group = s->map->pgs[pg];
+    uint64_t peers[PG_VOTERS_MAX];
+    bool replaced = false, failed = false;
+    const uint32_t n = peers_of(s, &group, peers, &replaced), quorum = heal_sources(&group);
+    uint32_t complete = 0;
 
-    f->leader_listed = status == 0;
-    if (status < 0 && status != -TC_E_BUSY)
-        free(TAKE(f->unlisted));
-    wake(f, status < 0 ? LEADER_RETRY_NS : 0);
+    for (uint32_t i = 0; i < n && complete < quorum; i++) {
+        const int r = list_peer(x, pg, group.epoch, peers[i], span);
+
+        complete += r > 0;
+        failed = failed || r < 0;
+        if (r < 0 && complete + (n - i - 1) < quorum)
+            return r;
+    }
+    pause_ms(x, 0);
+    if (s->map->pgs[pg].epoch != group.epoch)
+        return -TC_E_STALE_EPOCH;
+    if (complete >= quorum)
+        return 0;
+    if (failed)
+        return -TC_E_NO_QUORUM;
+    /* A replaced node may return with data that a lost row has superseded, so traces are not enough without its answer. */
+    span = replaced ? span : chunk_store_gap(s->cs, pg).untraced;
+    if (!span.any)
+        return 0;
+    if (!x->unlisted)
+        x->unlisted = tc_calloc(s->map->pg_count, sizeof(*x->unlisted));
+    if (!x->leader_listed) /* Otherwise it waits for the next round. */
+        x->unlisted[pg] = span;
+    return SET_ASIDE;
 }
 
-static void round_end(struct refill *f)
+/* ---- the metadata ---- */
+
+static int note_chunk(const struct refill *x, uint64_t ino, uint32_t index, struct work_budget *budget)
 {
-    struct storage_server *s = f->s;
+    const struct chunk_key key = {map_pg_of(x->s->map, ino, index), ino, index, 0};
 
-    if (f->closed_any)
-        recovery_cut_off(s); /* The comparison hands the unknown chunks to the repair. */
-    if (f->leader_listed)
-        free(TAKE(f->unlisted));
-    f->closed_any = f->leader_listed = false;
-    f->pg = 0;
-    f->files.spans = f->unlisted;
-    if (f->unlisted)
-        refill_files_start(&f->files);
-    else if (chunk_store_gaps(s->cs))
-        wake(f, RETRY_NS);
-    else
-        LOG_INFO("storage", "the index has no gaps any more", "node=%u", s->cfg.node);
+    if (!chunk_span_common(x->unlisted[key.pg], (struct chunk_span){true, key, key}).any)
+        return 0;
+    work_spend(budget, WORK_ROWS, NOTE_ROWS);
+    return chunk_store_gap_note(x->s->cs, &key);
 }
+
+/* The group gets a file gap for the chunks that follow those with placeholders, up to @last. */
+static int note_rest(const struct refill *x, uint64_t ino, uint32_t last, uint64_t pg, struct work_budget *budget)
+{
+    const struct chunk_span all = {true, {pg, ino, FILE_GAP_FIRST, 0}, {pg, ino, last, 0}}, rest = chunk_span_common(x->unlisted[pg], all);
+    int r;
+
+    if (!rest.any)
+        return 0;
+    work_spend(budget, WORK_ROWS, GAP_ROWS);
+    r = chunk_store_file_gap_add(x->s->cs, pg, (struct file_gap){ino, rest.first.index, rest.last.index});
+    return MIN(r, 0);
+}
+
+/* Every chunk that lies within the size of the file, and that has no row, gets a placeholder or becomes part of a file gap. */
+static int note_file(const struct refill *x, const struct file_size *file, struct work_budget *budget)
+{
+    const uint32_t last = (uint32_t)MIN((file->size - 1) / CHUNK_SIZE, (uint64_t)UINT32_MAX);
+    const uint32_t n = last < FILE_GAP_FIRST ? last + 1 : FILE_GAP_FIRST + x->s->map->pg_count;
+    int r = 0;
+
+    for (uint32_t i = 0; i < n && r == 0; i++) {
+        if (!work_left(budget)) {
+            r = commit(x, 0);
+            (void)fiber_sleep_ms(x->f, 0);
+            *budget = work_budget_exact();
+        }
+        work_count(WORK_ITEMS, 1);
+        work_spend(budget, WORK_ITEMS, 1);
+        if (r == 0)
+            r = i < FILE_GAP_FIRST ? note_chunk(x, file->ino, i, budget) : note_rest(x, file->ino, last, i - FILE_GAP_FIRST, budget);
+    }
+    return commit(x, r); /* The next file may have the same inode. */
+}
+
+/* One pass over the inodes serves all placement groups that are set aside. */
+static int list_files(const struct refill *x)
+{
+    struct file_sizes_req req = {.first = UINT64_MAX};
+    struct file_sizes_res page = {.next = 1};
+    int r = 0;
+
+    for (const struct chunk_span *span = x->unlisted; span < x->unlisted + x->s->map->pg_count; span++) {
+        req.first = span->any ? MIN(req.first, span->first.ino) : req.first;
+        req.last = span->any ? MAX(req.last, span->last.ino) : req.last;
+    }
+    ASSERT(req.first <= req.last);
+    for (const size_t mark = fiber_mark(x->f); r == 0 && page.next; fiber_release(x->f, mark)) {
+        const struct rpc_query q = {.type = MSG_FILE_SIZES, .body = &req, .deadline = env_now(x->s->env) + CALL_NS};
+        struct work_budget budget;
+
+        r = rpc(x->f, leader_current(x->s), &q, &page);
+        if (r == 0 && page.next && page.next <= req.first)
+            r = -TC_E_BAD_MESSAGE;
+        budget = work_budget_exact();
+        for (uint32_t i = 0; r == 0 && i < page.files.n; i++)
+            r = note_file(x, &page.files.items[i], &budget);
+        req.first = page.next;
+    }
+    return r;
+}
+
+/* ---- all gaps ---- */
 
 bool refill_awaits_leader(const struct storage_server *s, uint64_t pg)
 {
     return s->refill && s->refill->unlisted && s->refill->unlisted[pg].any;
 }
 
-static void begin(struct refill *f)
+/* Closes the group's gap in the packed data if it has one, and otherwise that in the rows. Returns 0, SET_ASIDE or an error. */
+static int close_gap(struct refill *x, uint64_t pg, const struct index_gap *gap)
 {
-    struct storage_server *s = f->s;
-    struct index_gap gap = chunk_store_gap(s->cs, f->pg);
+    struct storage_server *s = x->s;
+    int r;
 
-    while (!gap.rows.any && !gap.packed.any && f->pg <= UINT16_MAX)
-        gap = chunk_store_gap(s->cs, ++f->pg);
-    if (f->pg > UINT16_MAX) {
-        round_end(f);
-        return;
+    if (pg >= s->map->pg_count || !map_is_voter(&s->map->pgs[pg], s->id.store)) {
+        r = 0; /* If this node joins the group again, it does so as a new replica (PROTOCOL 6.5). */
+    } else if (gap->packed.any) {
+        ASSERT(!refill_awaits_leader(s, pg)); /* Gaps grow only while the node is stopped. */
+        r = read_span(x, pg, gap->packed);
+    } else {
+        r = !refill_awaits_leader(s, pg) ? list_span(x, pg, gap->rows) : x->leader_listed ? 0 : SET_ASIDE;
+        if (r == 0)
+            chunk_store_gap_listed(s->cs, pg);
     }
-    f->state = gap.packed.any ? READING : LISTING;
-    f->span = gap.packed.any ? gap.packed : gap.rows;
-    rewind_span(f);
-    if (f->pg >= s->map->pg_count || !map_is_voter(&s->map->pgs[f->pg], s->id.store)) {
-        end(f, 0); /* If this node joins the group again, it does so as a new replica (PROTOCOL 6.5). */
-        return;
-    }
-    if (refill_awaits_leader(s, f->pg)) {
-        ASSERT(f->state == LISTING); /* Gaps grow only while the node is stopped. */
-        if (f->leader_listed)
-            close_rows(f);
-        else
-            pass_over(f);
-        return;
-    }
-    if (f->state == LISTING)
-        list_begin(f);
-    wake(f, 0);
+    return r != 0 ? r : chunk_store_gap_close(s->cs, pg, gap->packed.any);
 }
 
-static void tick(struct env_timer *t)
+static void close_gaps(struct refill *x)
 {
-    struct refill *f = container_of(t, struct refill, timer);
-    struct storage_server *s = f->s;
+    bool closed_any = false;
 
-    if (s->fatal_told)
-        return;
-    if (!s->map || !s->map->pgs || !s->registered)
-        wake(f, RETRY_NS);
-    else if (f->state == READING)
-        read_next(f);
-    else if (f->state == LISTING)
-        list_next(f);
-    else
-        begin(f);
+    for (uint64_t pg = 0; pg <= UINT16_MAX;) {
+        const struct index_gap gap = chunk_store_gap(x->s->cs, pg);
+        int r;
+
+        if (!gap.rows.any && !gap.packed.any) {
+            pg++;
+            continue;
+        }
+        r = close_gap(x, pg, &gap);
+        closed_any = closed_any || r == 0;
+        pg += r != 0;
+        pause_ms(x, r < 0 ? RETRY_MS : 0);
+    }
+    if (closed_any)
+        recovery_cut_off(x->s); /* The comparison hands the unknown chunks to the repair. */
 }
 
-void refill_open(struct storage_server *s)
+static int refill(struct fiber *f, void *arg)
+{
+    struct refill *x = arg;
+    uint64_t delay_ms = 0;
+
+    x->f = f;
+    do {
+        pause_ms(x, delay_ms);
+        close_gaps(x);
+        if (x->leader_listed)
+            free(TAKE(x->unlisted));
+        x->leader_listed = false;
+        delay_ms = RETRY_MS;
+        if (x->unlisted) {
+            const int r = list_files(x);
+
+            x->leader_listed = r == 0;
+            if (r < 0 && r != -TC_E_BUSY)
+                free(TAKE(x->unlisted));
+            delay_ms = r < 0 ? LEADER_RETRY_MS : 0;
+        }
+    } while (x->unlisted || chunk_store_gaps(x->s->cs));
+    LOG_INFO("storage", "the index has no gaps any more", "node=%u", x->s->cfg.node);
+    return 0;
+}
+
+int refill_open(struct storage_server *s)
 {
     if (!chunk_store_gaps(s->cs))
-        return;
+        return 0;
     s->refill = tc_calloc(1, sizeof(*s->refill));
     s->refill->s = s;
-    s->refill->timer.fn = tick;
-    s->refill->files = (struct refill_files){.s = s, .done = files_done};
-    wake(s->refill, 0);
+    return fiber_start(&s->fibers, refill, s->refill);
 }
 
 void refill_close(struct storage_server *s)
 {
-    struct refill *f = TAKE(s->refill);
-
-    if (!f)
-        return;
-    env_timer_cancel(s->env, &f->timer);
-    rpc_cancel(&f->call);
-    refill_files_cancel(&f->files);
-    free(f->unlisted);
-    if (f->reading) {
-        env_defer_cancel(s->env, &f->read.task);
-        chunk_read_op_fini(&f->read);
-    }
-    free(f);
+    if (s->refill)
+        free(s->refill->unlisted);
+    free(TAKE(s->refill));
 }

@@ -486,7 +486,9 @@ static int open_all(struct storage_server *s)
     if (s->fast.vfs)
         s->fast.aside = aside_keeper_new(s->env, s->fast.halves.half, "damaged");
     scrub_open(s);
-    refill_open(s);
+    r = refill_open(s);
+    if (r < 0)
+        return r;
     backups_open(s);
     log_receiver_open(s);
     stripes_open(s);
