@@ -5,6 +5,7 @@
 #include "sim/restore.h"
 #include "sim/sim_disk.h"
 #include "sim/stripes.h"
+#include "storage/background/turns.h"
 #include "storage/server/server_int.h"
 #include "storage/stripes/stripes.h"
 
@@ -290,7 +291,7 @@ START_TEST(silent_successor)
     questions = trap_set((struct trap){.type = MSG_FRAGMENT_GET, .from = first, .drop = true});
     move(0);
     AWAIT(questions->caught);
-    ck_assert_msg(!node_at(first)->server->stripes->turns, "a turn is waiting for the successor");
+    ck_assert_msg(!turns_have_stripes(node_at(first)->server), "a turn is waiting for the successor");
     trap_stop(questions);
     AWAIT(is_drained(first));
 }

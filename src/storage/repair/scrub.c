@@ -20,6 +20,7 @@
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "storage/background/turns.h"
 #include "storage/repair/ino_check.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/repair/scrub_int.h"
@@ -301,7 +302,7 @@ static bool may_scrub(const struct storage_server *s)
 /* Waits until the rate and the node's state allow more work. Returns false if the pass has been stopped. */
 static bool take_turn(struct fiber *f, struct scrub *c)
 {
-    int r = env_now(f->env) < c->walk.next_at ? fiber_sleep_until(f, c->walk.next_at) : fiber_yield(f);
+    int r = turn_take(f, c->s, TURN_SCRUB);
 
     while (r == 0 && !may_scrub(c->s))
         r = fiber_sleep_until(f, env_now(f->env) + IDLE_NS);
@@ -315,7 +316,7 @@ static void charge(struct scrub *c, uint64_t len)
     uint64_t bytes = 512 + len;
 
     w->bytes += bytes;
-    w->next_at = MAX(w->next_at, env_now(c->s->env)) + bytes * NS_PER_S / w->rate;
+    turn_charge_scrub(c->s, bytes * NS_PER_S / w->rate);
 }
 
 /* The inode of @key is number @at in the leader's answer @inos. */
@@ -478,7 +479,7 @@ static void pass_begin(struct scrub *c, bool resumed)
     w->pg = 0;
     w->chunks = w->bytes = w->dropped = w->trimmed = 0;
     w->rate = c->s->cfg.scrub_rate ? c->s->cfg.scrub_rate : RATE_DEFAULT;
-    w->next_at = env_now(c->s->env);
+    turn_reset_scrub(c->s);
     if (c->n_pgs != c->s->map->pg_count) {
         free(c->verified);
         c->n_pgs = c->s->map->pg_count;

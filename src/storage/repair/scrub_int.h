@@ -22,7 +22,7 @@ struct walk { /* one pass over the store */
     bool checking;
     int index_status;
     struct chunk_recount recount;
-    uint64_t next_at, rate;
+    uint64_t rate;
     uint64_t chunks, bytes, dropped, trimmed;
 };
 

@@ -4,6 +4,7 @@
  * the member checks it against its hash, and only the replicas say which versions are current.
  */
 #include "common/base/test_rules.h"
+#include "storage/background/turns.h"
 #include "storage/rescue/rescue_int.h"
 #include "storage/stripes/stripe_need.h"
 
@@ -131,7 +132,7 @@ static bool is_present(const struct offer *o)
 
 static int read_own(struct fiber *f, struct storage_server *s, struct offer *o)
 {
-    int r = stripe_turn(f, s);
+    int r = turn_take(f, s, TURN_FRAGMENT);
 
     if (r == 0)
         r = fragment_read(f, s->cs, &o->row->key, &o->data);

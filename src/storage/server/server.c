@@ -15,73 +15,15 @@
 #include "common/base/work.h"
 #include "common/env/vfs_tree.h"
 #include "storage/background/peer_health.h"
+#include "storage/background/turns.h"
 #include "storage/server/server_space.h"
 #include "storage/repair/refill.h"
-#include "storage/stripes/pressure.h"
 #include "storage/stripes/stripe_format.h"
 #include "storage/stripes/stripes.h"
 
 #define STRANGER_NS (60 * NS_PER_S) /* between two log lines about one peer */
-#define GIVING_MIN 2 /* peers have deadlines */
 #define STANDBY_SEGMENT_BYTES (64u << 10) /* That store never holds data. */
 #define WAIT_SWEEP_NS (100 * NS_PER_MS)
-
-/* ---- what peers copy takes turns, behind clients --------------------------------------------------------------- */
-
-static bool may_give(const struct storage_server *s)
-{
-    return s->giving < GIVING_MIN || s->giving * PACE_ONE < (pressure_lifts_pacing(s) ? PACE_MAX : pace_window(&s->pace, env_now(s->env)));
-}
-
-bool request_turn(struct request *q)
-{
-    struct storage_server *s = q->s;
-
-    if (q->giving)
-        return true;
-    if (s->n_held || !may_give(s)) {
-        q->held = true;
-        s->n_held++;
-        s->read_blocks -= q->read_blocks; /* it takes no memory yet */
-        q->read_blocks = 0;
-        return false;
-    }
-    q->giving = true;
-    s->giving++;
-    pace_copied(&s->pace, env_now(s->env));
-    return true;
-}
-
-static void held_run(struct env_task *t)
-{
-    struct storage_server *s = container_of(t, struct storage_server, held_task);
-    struct request *q, *tmp;
-
-    DL_FOREACH_SAFE(s->requests, q, tmp) {
-        if (!s->n_held || !may_give(s))
-            break;
-        if (!q->held)
-            continue;
-        q->held = false;
-        s->n_held--;
-        q->giving = true;
-        s->giving++;
-        request_dispatch(q);
-    }
-}
-
-static void turn_over(struct request *q)
-{
-    struct storage_server *s = q->s;
-
-    s->n_held -= q->held;
-    s->giving -= q->giving;
-    if (q->giving)
-        pace_copied(&s->pace, env_now(s->env));
-    q->held = q->giving = false;
-    if (s->n_held && !s->closing)
-        env_defer(s->env, &s->held_task);
-}
 
 /* ---- answering ------------------------------------------------------------------------------------------- */
 
@@ -101,7 +43,7 @@ void request_free(struct request *q)
     s->fenced_writes -= q->fenced;
     s->overtaken_writes -= q->overtaken;
     s->read_blocks -= q->read_blocks;
-    turn_over(q);
+    request_turn_end(q);
     buf_unref(q->head);
     buf_unref(q->payload);
     wire_arena_fini(&q->arena);
@@ -512,8 +454,8 @@ static struct storage_server *server_new(struct env *env, const struct storage_c
     s->zone = tc_strdup(cfg->zone ? cfg->zone : "");
     s->wait_timer.fn = wait_sweep;
     s->dispatch_timer.fn = dispatch_fire;
-    s->held_task.fn = held_run;
     pace_init(&s->pace);
+    turns_open(s);
     env_queue_init(env, &s->jobs, true);
     durable_init(&s->id_file, s->vfs, s->dir, "identity");
     durable_init(&s->map_file, s->vfs, s->dir, "map");
@@ -578,11 +520,11 @@ void storage_server_close(struct storage_server *s)
     env_port_close(s->port);
     env_timer_cancel(s->env, &s->wait_timer);
     env_timer_cancel(s->env, &s->dispatch_timer);
-    env_defer_cancel(s->env, &s->held_task);
     chunk_store_close(s->cs);
     DL_FOREACH_SAFE(s->requests, q, tmp) {
         request_free(q);
     }
+    turns_close(s);
     map_free(s->map);
     map_free(s->map_new);
     buf_unref(s->map_bytes);

@@ -14,6 +14,7 @@
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
 #include "common/status/loop_status.h"
+#include "storage/background/turns.h"
 #include "storage/server/server_space.h"
 #include "storage/chunks/chunk_file_gaps.h"
 #include "storage/chunks/chunk_gaps.h"

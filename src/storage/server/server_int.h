@@ -291,9 +291,7 @@ struct storage_server {
     uint64_t time_off; /* leader's time less this machine's, as of the last beat; 0: not known */
     struct aside_keeper *aside; /* of damaged directories that were put aside */
     struct pace pace;    /* of what is copied, behind clients */
-    uint32_t giving;     /* reads of data by peers under way ... */
-    uint32_t n_held;     /* ... and those that wait for their turn */
-    struct env_task held_task;
+    struct turns *turns;
     uint64_t read_blocks; /* asked for in answers being made */
     struct store_counts stats;
     struct summary summary;
@@ -309,8 +307,6 @@ void server_damaged(struct storage_server *s, const char *why);
 /* Takes @payload. */
 void request_reply(struct request *q, int status, const struct wire_schema *schema, const void *body, struct buf *payload);
 void request_free(struct request *q); /* in place of a reply, for a request that expects none */
-/* A peer's read of data: false: it waits for its turn, and is dispatched again. */
-bool request_turn(struct request *q);
 /* Waits until the map is at least @epoch, then is dispatched again; answered STALE_MAP if that takes too long. */
 void request_wait_map(struct request *q, uint64_t epoch);
 bool requests_waiting(const struct storage_server *s);

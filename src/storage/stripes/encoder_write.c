@@ -4,6 +4,7 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
+#include "storage/background/turns.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/encoder.h"
 #include "storage/stripes/promise.h"
@@ -279,7 +280,7 @@ int stripe_write(struct span_round *r, struct span_version **versions, uint32_t 
 
     ASSERT(n > 0 && n <= r->k * BLOCKS_PER_CHUNK);
     if (r->last_number < UINT64_MAX)
-        status = stripe_turn_for_round(r->f, r->s, r->urgent);
+        status = turn_take(r->f, r->s, r->urgent ? TURN_URGENT_ROUND : TURN_ROUND);
     if (status == 0) {
         struct draft *d = fiber_alloc(r->f, sizeof(*d), NULL);
 

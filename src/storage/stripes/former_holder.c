@@ -10,6 +10,7 @@
 #include "common/wire/map_work.h"
 #include "storage/background/backoff.h"
 #include "storage/background/peer_health.h"
+#include "storage/background/turns.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/promise.h"
 
@@ -151,7 +152,7 @@ static int give(const struct listed_stripe *st, uint32_t member, const struct fr
         const size_t mark = fiber_mark(g->f);
         bool corrupt;
 
-        r = stripe_turn(g->f, g->s);
+        r = turn_take(g->f, g->s, TURN_FRAGMENT);
         if (r == 0)
             r = fragment_read(g->f, g->s->cs, key, &put.data);
         corrupt = r == -TC_E_CHUNK_CORRUPT;

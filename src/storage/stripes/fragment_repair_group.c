@@ -6,6 +6,7 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
+#include "storage/background/turns.h"
 #include "storage/server/server_space.h"
 #include "storage/stripes/fragment_repair.h"
 
@@ -238,7 +239,7 @@ static int obtain(const struct group_pass *p, const struct listed_stripe *st)
     const struct holder_group *g = p->g;
     const struct fragment_key key = own_key(p, st);
     struct buf *data = NULL;
-    int r = stripe_turn(g->f, g->s);
+    int r = turn_take(g->f, g->s, TURN_FRAGMENT);
 
     if (r < 0)
         return r;

@@ -4,6 +4,7 @@
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
 #include "common/store/space_marks.h"
+#include "storage/background/turns.h"
 #include "storage/chunks/span_list.h"
 #include "storage/stripes/holders.h"
 #include "storage/stripes/reader.h"
@@ -26,7 +27,7 @@ int holder_recover_header(struct fiber *f, struct storage_server *s, const struc
 {
     const size_t mark = fiber_mark(f);
     struct buf *data = NULL;
-    int r = stripe_turn(f, s);
+    int r = turn_take(f, s, TURN_FRAGMENT);
 
     if (r == 0)
         r = fragment_read(f, s->cs, key, &data);

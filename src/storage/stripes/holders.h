@@ -110,10 +110,6 @@ struct fragment_set *fragment_set_new(struct fiber *f);
 
 /* ---- stripes.c ---- */
 
-/* Waits until memory and the pacer allow work on one more stripe. The turn lasts until the fiber releases it, and must not be nested. */
-TC_MUST_CHECK int stripe_turn(struct fiber *f, struct storage_server *s);
-/* The same for the encoder. Only memory limits an @urgent turn, which is for a node that is short of space. */
-TC_MUST_CHECK int stripe_turn_for_round(struct fiber *f, struct storage_server *s, bool urgent);
 /* Runs @fn on a worker thread, and waits for it. */
 void stripe_job(struct fiber *f, struct storage_server *s, void (*fn)(void *arg), void *arg);
 /* Waits after a peer's BACKPRESSURE. @tries starts zeroed. Returns false if the caller should give up instead. */

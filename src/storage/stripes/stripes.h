@@ -9,8 +9,6 @@
 
 struct stripes {
     struct env_queue queue;         /* for coding */
-    struct stripe_turn *turns;      /* those that are under way, followed by those that wait */
-    uint64_t paused_until;          /* for the sake of clients */
     uint32_t serving;               /* requests of other nodes that have a fiber */
     uint64_t serving_bytes;         /* their payloads */
     uint32_t sealing;               /* SEAL requests that have a fiber */
