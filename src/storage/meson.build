@@ -48,6 +48,8 @@ storage_lib = static_library('tc_storage', files(
   'repair/compare_digests.c',
   'repair/compare_recent.c',
   'repair/copy_batch.c',
+  'repair/group_chunks.c',
+  'repair/group_listing.c',
   'repair/heal.c',
   'repair/heal_judge.c',
   'repair/heal_move.c',

@@ -159,12 +159,6 @@ void rpc_call(struct rpc_link *l, struct rpc_call *c, uint16_t type, const struc
     }
 }
 
-void rpc_hurry(struct rpc_call *c, uint64_t timeout_ns)
-{
-    if (c->link)
-        c->deadline = MIN(c->deadline, env_now(c->link->env) + timeout_ns);
-}
-
 void rpc_mark_silent(struct rpc_link *l)
 {
     l->silent_at = env_now(l->env);

@@ -49,8 +49,6 @@ void rpc_call(struct rpc_link *l, struct rpc_call *c, uint16_t type, const struc
               struct buf *payload, uint64_t timeout_ns);
 /* Gives @c an ID and waits for the reply to it, without a deadline. The caller sends the request. */
 void rpc_expect(struct rpc_link *l, struct rpc_call *c);
-/* The others have answered: wait so long at most from now. Nothing if it is not under way. */
-void rpc_hurry(struct rpc_call *c, uint64_t timeout_ns);
 /* Records that the server has failed to answer. Its next reply clears that. */
 void rpc_mark_silent(struct rpc_link *l);
 /* Whether it has failed to answer within the last @ns, and has not replied since. */

@@ -17,28 +17,32 @@
 #define CALL_NS (5 * NS_PER_S)
 #define FIRST_MAX 8
 
-static void on_reply(struct rpc_call *call, const struct rpc_reply *reply);
+struct recent_peer {
+    struct rpc_answer answer;
+    uint64_t store;
+    uint32_t max;
+};
 
-/* Returns whether a request is under way. */
-static bool ask(struct recent_peer *peer, bool skip_silent)
+static void peers_free(void *peers)
 {
-    struct recent_check *check = peer->check;
-    struct storage_server *s = check->s;
-    struct rpc_link *link = server_peer(s, peer->store);
-    struct recent_chunks_req req = {.barrier = s->map->epoch, .pg = check->pg, .pg_epoch = check->epoch, .max = peer->max,
-                                    .store = peer->store};
-    struct chunk_key keys[RECENT_CHUNKS_MAX];
-    struct chunk_share chunks[RECENT_CHUNKS_MAX];
+    for (uint32_t i = 0; i < PG_VOTERS_MAX; i++)
+        rpc_answers_fini(&((struct recent_peer *)peers)[i].answer, 1);
+    free(peers);
+}
 
-    if (!link || (skip_silent && peer_link_is_silent(link, SILENCE_BRIEF)))
-        return false;
-    req.chunks.items = chunks;
-    req.chunks.n = chunk_store_recent(s->cs, check->pg, keys, peer->max);
+static void ask(const struct recent_check *check, struct rpc_batch *batch, struct recent_peer *peer)
+{
+    struct storage_server *s = check->s;
+    struct chunk_key *keys = tc_malloc(peer->max * sizeof(*keys));
+    struct chunk_share *chunks = tc_malloc(peer->max * sizeof(*chunks));
+    const struct recent_chunks_req req = {.barrier = s->map->epoch, .pg = check->pg, .pg_epoch = check->epoch, .max = peer->max,
+                                          .chunks = {chunks, chunk_store_recent(s->cs, check->pg, keys, peer->max)}, .store = peer->store};
+
     for (uint32_t i = 0; i < req.chunks.n; i++)
         chunks[i] = (struct chunk_share){.ino = keys[i].ino, .index = keys[i].index};
-    peer->call.done = on_reply;
-    rpc_call(link, &peer->call, MSG_RECENT_CHUNKS, &recent_chunks_req_schema, &req, NULL, CALL_NS);
-    return true;
+    peer_send(batch, s, peer->store, MSG_RECENT_CHUNKS, &req, NULL, CALL_NS, &peer->answer);
+    free(chunks);
+    free(keys);
 }
 
 static struct chunk_key key_of(const struct recent_check *check, const struct chunk_share *chunk)
@@ -47,7 +51,7 @@ static struct chunk_key key_of(const struct recent_check *check, const struct ch
 }
 
 /* 0: the differences were reported. AGAIN: other chunks differ too. Any other error: asking for more chunks will not help. */
-static int explain(struct recent_check *check, const struct recent_chunks_res *res)
+static int explain(const struct recent_check *check, const struct recent_chunks_res *res)
 {
     uint64_t shares[2 * RECENT_CHUNKS_MAX], own, difference = 0;
     const struct work_budget budget = work_budget();
@@ -75,68 +79,54 @@ static int explain(struct recent_check *check, const struct recent_chunks_res *r
     for (uint32_t i = 0; i < res->chunks.n; i++) {
         key = key_of(check, &res->chunks.items[i]);
         if (res->chunks.items[i].share != shares[i])
-            check->differs(check, &key, shares[i] != 0);
+            check->differs(check->arg, &key, shares[i] != 0);
     }
     return 0;
 }
 
-static void on_reply(struct rpc_call *call, const struct rpc_reply *reply)
+static int take_answer(const struct recent_check *check, struct rpc_answer *answer)
 {
-    struct recent_peer *peer = container_of(call, struct recent_peer, call);
-    struct recent_check *check = peer->check;
-    struct wire_arena a = {0};
     struct recent_chunks_res res;
-    int r = reply->status;
+    int r = rpc_decode(answer, &recent_chunks_res_schema, &res);
 
-    if (r == 0)
-        r = wire_decode(reply->body, &recent_chunks_res_schema, &a, &res);
     if (r == 0)
         r = explain(check, &res);
-    wire_arena_fini(&a);
-    if (r == -TC_E_AGAIN && !check->unexplained && 8 * peer->max <= check->max) {
-        peer->max *= 8;
-        if (ask(peer, false))
-            return;
-    }
-    if (reply->status == 0 || reply->status == -TC_E_BAD_MESSAGE) { /* The latter is an earlier release. */
-        check->votes++;
-        check->unexplained = check->unexplained || r < 0;
-    }
-    for (uint32_t i = 0; i < PG_VOTERS_MAX && check->votes >= check->quorum; i++)
-        rpc_hurry(&check->peers[i].call, COMPARE_HURRY_NS);
-    if (--check->left == 0)
-        env_defer(check->s->env, &check->task);
+    rpc_answers_fini(answer, 1);
+    return r;
 }
 
-static void finish(struct env_task *t)
-{
-    struct recent_check *check = container_of(t, struct recent_check, task);
-
-    check->done(check, check->unexplained ? -TC_E_AGAIN : check->votes < check->quorum ? -TC_E_NO_QUORUM : 0);
-}
-
-void recent_check_start(struct recent_check *check)
+int compare_recent(struct fiber *f, const struct recent_check *check)
 {
     struct storage_server *s = check->s;
     const struct map_pg *pg = &s->map->pgs[check->pg];
-    uint64_t own = chunk_store_digest(s->cs, check->pg, NULL);
+    const uint32_t quorum = heal_sources(pg), max = MIN(check->max, RECENT_CHUNKS_MAX);
+    struct recent_peer *peers = fiber_hold(f, peers_free, tc_calloc(PG_VOTERS_MAX, sizeof(*peers)));
+    struct rpc_batch *batch = rpc_batch_new(f);
+    uint32_t votes = map_is_c1(pg, s->id.store);
+    bool unexplained = false;
 
-    check->unexplained = !own; /* The listing finds this node's corrupt blocks, even if no peer answers. */
-    check->max = MIN(check->max, RECENT_CHUNKS_MAX);
-    check->votes = map_is_c1(pg, s->id.store);
-    check->quorum = heal_sources(pg);
-    check->task.fn = finish;
-    for (unsigned i = 0; i < pg->n && own; i++) {
-        check->peers[i] = (struct recent_peer){.check = check, .store = pg->voters[i], .max = FIRST_MAX};
-        check->left += pg->voters[i] != s->id.store && ask(&check->peers[i], check->skip_silent);
+    if (!chunk_store_digest(s->cs, check->pg, NULL))
+        return -TC_E_AGAIN; /* The listing finds this node's corrupt blocks, even if no peer answers. */
+    for (unsigned i = 0; i < pg->n; i++) {
+        peers[i] = (struct recent_peer){.store = pg->voters[i], .max = FIRST_MAX};
+        if (pg->voters[i] != s->id.store && !(check->skip_silent && peer_is_silent(s, pg->voters[i], SILENCE_BRIEF)))
+            ask(check, batch, &peers[i]);
     }
-    if (!check->left)
-        env_defer(s->env, &check->task);
-}
+    for (struct rpc_answer *answer; (answer = rpc_batch_next(batch, 0)); (void)fiber_yield(f)) {
+        struct recent_peer *peer = container_of(answer, struct recent_peer, answer);
+        const int r = take_answer(check, answer);
 
-void recent_check_cancel(struct recent_check *check)
-{
-    for (uint32_t i = 0; i < PG_VOTERS_MAX; i++)
-        rpc_cancel(&check->peers[i].call);
-    env_defer_cancel(check->s->env, &check->task);
+        if (r == -TC_E_AGAIN && !unexplained && 8 * peer->max <= max && server_peer(s, peer->store)) {
+            peer->max *= 8;
+            ask(check, batch, peer);
+            continue;
+        }
+        if (answer->status == 0 || answer->status == -TC_E_BAD_MESSAGE) { /* The latter is an earlier release. */
+            votes++;
+            unexplained = unexplained || r < 0;
+        }
+        if (votes >= quorum)
+            rpc_batch_hurry(batch, COMPARE_HURRY_NS);
+    }
+    return unexplained ? -TC_E_AGAIN : votes < quorum ? -TC_E_NO_QUORUM : 0;
 }

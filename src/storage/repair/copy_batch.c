@@ -2,7 +2,7 @@
 /*
  * Copies small chunks and chunks of stubs in batches, because the round trips and the journal sync for each would cost the most.
  *
- *   READ all from one replica ──► WRITE those that match their listed digest ──► done
+ *   READ all from one replica ──► WRITE those that match their listed digest
  *
  * A chunk that matches is exactly what a read quorum has listed, so no other replica needs to be asked. The rest is left to heal.c:
  * chunks that have changed since, have holes, are corrupt at the source or retain blocks for snapshots.
@@ -10,20 +10,10 @@
 #include "storage/repair/copy_batch.h"
 
 #include "common/base/le.h"
+#include "storage/background/local_store.h"
+#include "storage/background/peer_health.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/heal_int.h"
-
-static void written(struct chunk_write_op *op)
-{
-    struct copy_batch *b = container_of(op, struct copy_batch, write);
-
-    for (uint32_t i = 0; i < op->n; i++) {
-        ASSERT(b->item_of[i] < b->n);
-        if (op->items[i].status < 0)
-            b->items[b->item_of[i]].copied = false;
-    }
-    b->done(b);
-}
 
 static uint32_t blocks_asked(const struct copy_item *item)
 {
@@ -33,7 +23,7 @@ static uint32_t blocks_asked(const struct copy_item *item)
 /* Adds one write for each run of blocks with the same version, unless some block cannot be copied in this batch. */
 static void add_writes(struct copy_batch *b, uint32_t item, const struct chunk_block *blocks, struct chunk_pair pair, size_t offset)
 {
-    uint32_t n = b->write.n;
+    uint32_t n = b->n_writes;
 
     for (uint32_t i = 0; i < blocks_asked(&b->items[item]); i++) {
         const struct chunk_block *v = &blocks[i];
@@ -49,13 +39,13 @@ static void add_writes(struct copy_batch *b, uint32_t item, const struct chunk_b
             b->item_of[n] = item;
             b->writes[n++] = (struct chunk_write){.key = b->items[item].key, .first = i, .vepoch = v->vepoch, .vseq = v->vseq,
                                                   .flags = repair_flags(v), .stub = v->stub, .pair = pair, .sums = sum,
-                                                  .data = v->stub ? NULL : b->write.payload->data + offset};
+                                                  .data = v->stub ? NULL : b->payload->data + offset};
         }
         b->writes[n - 1].count++;
         offset += v->stub ? 0 : BLOCK_SIZE;
     }
-    b->items[item].copied = n > b->write.n;
-    b->write.n = n;
+    b->items[item].copied = n > b->n_writes;
+    b->n_writes = n;
 }
 
 /* Stops at the first result that makes no sense, because the position of the following data is unknown then. */
@@ -76,7 +66,7 @@ static void take_results(struct copy_batch *b, const struct read_res *res)
             return;
         for (uint32_t k = 0; k < item->blocks; k++)
             bytes += block_has_payload(&blocks[k]) ? BLOCK_SIZE : 0;
-        if (offset + bytes > b->write.payload->len)
+        if (offset + bytes > b->payload->len)
             return;
         if (chunk_listed_digest(blocks, blocks_asked(item), &pair) == item->digest)
             add_writes(b, i, blocks, pair, offset);
@@ -84,32 +74,14 @@ static void take_results(struct copy_batch *b, const struct read_res *res)
     }
 }
 
-static void on_read(struct rpc_call *call, const struct rpc_reply *reply)
+void copy_batch_run(struct fiber *f, struct copy_batch *b)
 {
-    struct copy_batch *b = container_of(call, struct copy_batch, call);
-    struct wire_arena a = {0};
+    struct read_item *items = fiber_alloc(f, b->n * sizeof(*items), NULL);
+    const struct read_req req = {.barrier = b->s->map->epoch, .items = {items, b->n}, .store = b->source};
+    struct rpc_answer *answer;
     struct read_res res;
 
-    if (reply->status == 0 && wire_decode(reply->body, &read_res_schema, &a, &res) == 0 && res.items.n == b->n) {
-        b->write.payload = reply->payload ? buf_ref(reply->payload) : buf_new(1);
-        take_results(b, &res);
-    }
-    wire_arena_fini(&a);
-    chunk_store_write(b->s->cs, &b->write);
-}
-
-void copy_batch_start(struct copy_batch *b)
-{
-    struct rpc_link *link = server_peer(b->s, b->source);
-    struct read_item items[COPY_BATCH_BLOCKS];
-    struct read_req req = {.barrier = b->s->map->epoch, .items = {items, b->n}, .store = b->source};
-
     ASSERT(b->n > 0 && b->n <= COPY_BATCH_BLOCKS && b->n_sums == 0 && b->source != b->s->id.store);
-    b->write = (struct chunk_write_op){.items = b->writes, .done = written};
-    if (!link) {
-        chunk_store_write(b->s->cs, &b->write); /* It is empty, and only defers the end. */
-        return;
-    }
     for (uint32_t i = 0; i < b->n; i++) {
         const struct chunk_key *k = &b->items[i].key;
 
@@ -117,16 +89,17 @@ void copy_batch_start(struct copy_batch *b)
         items[i] = (struct read_item){.pg = k->pg, .pg_epoch = b->pg_epoch, .ino = k->ino, .index = k->index,
                                       .count = blocks_asked(&b->items[i]), .data = b->items[i].blocks > 0, .stubs = true};
     }
-    b->call.done = on_read;
-    rpc_call(link, &b->call, MSG_READ, &read_req_schema, &req, NULL, HEAL_CALL_NS);
-}
-
-void copy_batch_free(struct copy_batch *b)
-{
-    if (!b)
+    answer = peer_ask(f, b->s, b->source, MSG_READ, &req, HEAL_CALL_NS);
+    if (rpc_decode(answer, &read_res_schema, &res) < 0 || res.items.n != b->n)
         return;
-    rpc_cancel(&b->call);
-    env_defer_cancel(b->s->env, &b->write.task);
-    buf_unref(b->write.payload);
-    free(b);
+    if (!answer->payload)
+        answer->payload = buf_new(1);
+    b->payload = answer->payload;
+    take_results(b, &res);
+    (void)local_write(f, b->s, b->writes, b->n_writes, answer->payload);
+    for (uint32_t i = 0; i < b->n_writes; i++) {
+        ASSERT(b->item_of[i] < b->n);
+        if (b->writes[i].status < 0)
+            b->items[b->item_of[i]].copied = false;
+    }
 }

@@ -20,7 +20,7 @@ struct copy_item {
     uint64_t digest; /* on which the listings of a read quorum agree */
     uint32_t blocks; /* of stored data, as listed; 0 for a chunk of stubs */
     void *owner;     /* the caller's */
-    bool copied;     /* the result; otherwise the chunk still needs heal_start() */
+    bool copied;     /* the result; otherwise the chunk still needs heal_chunk() */
 };
 
 struct copy_batch {
@@ -28,9 +28,9 @@ struct copy_batch {
     uint64_t source, pg_epoch;
     struct copy_item items[COPY_BATCH_BLOCKS];
     uint32_t n;
-    void (*done)(struct copy_batch *b); /* on the loop, and never from inside copy_batch_start() */
-    struct rpc_call call;
-    struct chunk_write_op write;
+    /* The rest is private, and must be zero. */
+    const struct buf *payload;
+    uint32_t n_writes;
     struct chunk_write writes[COPY_BATCH_BLOCKS];
     uint32_t item_of[COPY_BATCH_BLOCKS]; /* for each write */
     uint8_t sums[COPY_BATCH_BLOCKS / COPY_STUBS_COST * BLOCKS_PER_CHUNK * 8];
@@ -42,7 +42,4 @@ static inline uint32_t copy_cost(uint32_t blocks)
     return blocks ? blocks : COPY_STUBS_COST;
 }
 
-/* The fields after @done must be zero. */
-void copy_batch_start(struct copy_batch *b);
-/* Accepts NULL. A batch that is under way may be freed only while the server is closing. */
-void copy_batch_free(struct copy_batch *b);
+void copy_batch_run(struct fiber *f, struct copy_batch *b);

@@ -6,42 +6,28 @@
 
 #define HEAL_CALL_NS (5 * NS_PER_S)
 
-enum heal_state { LOOK, FETCH, FORGET, WRITE, RECORD };
-
 struct party { /* this store, or a peer */
-    struct heal_work *w;
     uint64_t store;
-    bool self, source, target, asked;
+    bool self, source, target;
     bool votes; /* It is a member of C1. A new replica may have a block, but its lack of one proves nothing. */
     int status;
     struct look look;
     bool lacks[BLOCKS_PER_CHUNK];
     bool gives[BLOCKS_PER_CHUNK];
     bool lacks_any, gives_any;
-    /* self */
-    struct chunk_read_op read;
-    struct chunk_read *reads;
-    struct chunk_write_op write;
-    struct chunk_write *writes;
-    /* peer */
-    struct rpc_call call;
-    struct buf *payload;  /* of FETCH */
-    struct buf *outgoing; /* of WRITE */
+    struct rpc_answer answer; /* of a peer; it keeps the data that was fetched */
     uint8_t sums[BLOCKS_PER_CHUNK * 8];
 };
 
 struct heal_work {
     struct heal *h;
     struct storage_server *s;
-    struct heal_work *prev, *next;
-    enum heal_state state;
-    uint32_t n, left, tries;
-    int status;
-    struct env_task task;
+    struct fiber *f;
+    uint32_t n;
+    bool has_leftovers; /* What this node has is no vote yet. */
     uint64_t pg_epoch, barrier;
     uint32_t need;
     uint32_t below;    /* versions of lower generations are compared now; 0: the newest */
-    bool looked_again; /* A reconciliation has copied this generation, and is comparing it a second time. */
     bool must_copy;    /* A transition waits for this node, and may leave it as the only replica. */
     bool unsure;       /* In some generation, a block could not be brought up to date and is not known to be lost. */
     bool in_doubt;     /* In some generation, this node has not learnt the version of a block. */
@@ -71,15 +57,10 @@ static inline uint32_t repair_flags(const struct chunk_block *b)
     return WRITE_REPAIR | (b->kind == RUN_ZERO ? WRITE_ZERO : 0) | (b->stub ? WRITE_STUB : 0);
 }
 
-/* heal.c */
-void heal_party_done(struct party *p, int status); /* it has answered, or will not; of the last, the task goes on */
-struct read_item heal_item_of(const struct heal_work *w, uint32_t first, uint32_t count, bool data);
-
 /* heal_judge.c */
 /* Decides from the answers of one generation what each party lacks and gives, and what this node forgets or records as lost. */
 TC_MUST_CHECK int heal_judge(struct heal_work *w);
 
 /* heal_move.c */
-void heal_record(struct heal_work *w);
-void heal_fetch(struct heal_work *w);
-void heal_spread(struct heal_work *w);
+TC_MUST_CHECK int heal_fetch(struct heal_work *w);
+TC_MUST_CHECK int heal_spread(struct heal_work *w);

@@ -244,7 +244,7 @@ static int plan_begin(struct heal_work *w)
     for (uint32_t i = 0; i < w->n; i++) {
         struct party *p = &w->parties[i];
 
-        ASSERT(!p->asked && (!p->self || i == 0));
+        ASSERT(!p->self || i == 0);
         memset(p->lacks, 0, sizeof p->lacks);
         memset(p->gives, 0, sizeof p->gives);
         p->lacks_any = p->gives_any = false;

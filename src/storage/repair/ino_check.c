@@ -22,21 +22,25 @@ static void keep_needed(struct ino_check_res *res, uint8_t *states)
     }
 }
 
-static void ask(struct fiber *f, struct storage_server *s, struct ino_check_req req, struct ino_check_res *out)
+static int ask(struct fiber *f, struct storage_server *s, struct ino_check_req req, struct ino_check_res *out)
 {
     const uint32_t n = req.inos.n;
     struct rpc_query q = {.type = MSG_INO_CHECK, .body = &req, .deadline = env_now(s->env) + CALL_NS};
     uint8_t *states = fiber_alloc(f, n, NULL);
+    int r = rpc(f, leader_current(s), &q, out);
 
-    if (rpc(f, leader_current(s), &q, out) == 0 && out->states.n == n)
+    if (r == 0 && out->states.n != n)
+        r = -TC_E_BAD_MESSAGE;
+    if (r == 0)
         keep_needed(out, states);
     else
         *out = (struct ino_check_res){.states = {states, n}};
+    return r;
 }
 
-void ino_check(struct fiber *f, struct storage_server *s, uint64_t *inos, uint32_t n, struct ino_check_res *out)
+int ino_check(struct fiber *f, struct storage_server *s, uint64_t *inos, uint32_t n, struct ino_check_res *out)
 {
-    ask(f, s, request_for(s, inos, n), out);
+    return ask(f, s, request_for(s, inos, n), out);
 }
 
 void ino_check_classes(struct fiber *f, struct storage_server *s, uint64_t *inos, uint32_t n, struct ino_check_res *out)
@@ -44,7 +48,7 @@ void ino_check_classes(struct fiber *f, struct storage_server *s, uint64_t *inos
     struct ino_check_req req = request_for(s, inos, n);
 
     req.classes = true;
-    ask(f, s, req, out);
+    (void)ask(f, s, req, out);
 }
 
 void ino_check_for_round(struct fiber *f, struct storage_server *s, uint64_t ino, struct ino_check_res *out)
@@ -52,26 +56,7 @@ void ino_check_for_round(struct fiber *f, struct storage_server *s, uint64_t ino
     struct ino_check_req req = request_for(s, &ino, 1);
 
     req.classes = req.for_round = true;
-    ask(f, s, req, out);
-}
-
-void ino_check_send(struct storage_server *s, struct rpc_call *call, uint64_t *inos, uint32_t n)
-{
-    struct ino_check_req req = request_for(s, inos, n);
-
-    rpc_call(leader_current(s), call, MSG_INO_CHECK, &ino_check_req_schema, &req, NULL, CALL_NS);
-}
-
-bool ino_check_decode(const struct rpc_reply *reply, uint32_t n, struct wire_arena *arena, struct ino_check_res *out)
-{
-    uint8_t *states;
-
-    if (reply->status != 0 || wire_decode(reply->body, &ino_check_res_schema, arena, out) < 0 || out->states.n != n)
-        return false;
-    states = wire_arena_alloc(arena, n);
-    if (states)
-        keep_needed(out, states);
-    return states != NULL;
+    (void)ask(f, s, req, out);
 }
 
 struct chunk_trim_op *ino_trim_new(const struct storage_server *s, const struct chunk_key *key, const struct ino_check_res *inos,

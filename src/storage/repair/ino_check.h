@@ -11,18 +11,13 @@ enum ino_state { INO_UNKNOWN, INO_ALIVE, INO_DEAD };
 
 /*
  * Asks about @n inodes on the fiber @f, which owns the result. out->states has an enum ino_state for each inode, in which a deleted inode
- * that a snapshot or clone still needs is alive. Without a valid answer, all states are INO_UNKNOWN and the rest of @out is empty.
+ * that a snapshot or clone still needs is alive. After an error, all states are INO_UNKNOWN and the rest of @out is empty.
  */
-void ino_check(struct fiber *f, struct storage_server *s, uint64_t *inos, uint32_t n, struct ino_check_res *out);
+int ino_check(struct fiber *f, struct storage_server *s, uint64_t *inos, uint32_t n, struct ino_check_res *out);
 /* The same, and out->classes has the storage classes of the first inodes (PROTOCOL 23.5). */
 void ino_check_classes(struct fiber *f, struct storage_server *s, uint64_t *inos, uint32_t n, struct ino_check_res *out);
 /* The same for the one inode of an encoder's round, which also gets out->stripe_class. */
 void ino_check_for_round(struct fiber *f, struct storage_server *s, uint64_t ino, struct ino_check_res *out);
-
-/* The same in two halves, for code that is not on a fiber. The caller has set call->done. */
-void ino_check_send(struct storage_server *s, struct rpc_call *call, uint64_t *inos, uint32_t n);
-/* Decodes the reply into memory of @arena and of @reply. Returns false if there is no valid answer. */
-TC_MUST_CHECK bool ino_check_decode(const struct rpc_reply *reply, uint32_t n, struct wire_arena *arena, struct ino_check_res *out);
 
 /*
  * Prepares a trim of the chunk @key, whose inode is number @at in the answer @inos. An @epoch of 0 trims only the history that no snapshot

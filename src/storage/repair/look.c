@@ -3,6 +3,7 @@
 #include "storage/repair/look.h"
 
 #include "common/base/le.h"
+#include "storage/background/local_store.h"
 #include "storage/background/peer_health.h"
 
 #define CALL_NS (5 * NS_PER_S)
@@ -85,138 +86,121 @@ int look_decode(const struct read_result *r, uint32_t count, uint32_t below, str
 
 /* ---- one replica ---- */
 
-static void self_looked(struct chunk_read_op *op)
+int look_at_own(struct fiber *f, struct storage_server *s, struct chunk_key key, uint32_t below, struct look *out)
 {
-    struct look *l = container_of(op, struct look, read);
+    const size_t mark = fiber_mark(f);
+    const struct chunk_read item = {.key = key, .count = BLOCKS_PER_CHUNK, .below = below};
+    const struct chunk_read *result = local_read(f, s, &item, 1, false)->items;
+    const int status = result->status;
 
-    if (l->item.status == 0) {
-        memcpy(l->blocks, l->item.blocks, sizeof l->blocks);
-        l->pair = l->item.pair;
-        l->older = l->item.older;
-    }
-    chunk_read_op_fini(op);
-    l->done(l, l->item.status);
-}
-
-static void peer_looked(struct rpc_call *call, const struct rpc_reply *reply)
-{
-    struct look *l = container_of(call, struct look, call);
-    struct wire_arena arena = {0};
-    struct read_res res;
-    int status = reply->status;
-
-    if (status == 0)
-        status = wire_decode(reply->body, &read_res_schema, &arena, &res);
-    if (status == 0)
-        status = res.items.n == 1 ? look_decode(res.items.items, BLOCKS_PER_CHUNK, l->item.below, l->blocks) : -TC_E_BAD_MESSAGE;
+    ASSERT(!key.gen);
     if (status == 0) {
-        const struct read_result *r = res.items.items;
-
-        l->pair = (struct chunk_pair){r->pair_epoch, r->pair_seq, r->size, r->mtime};
-        l->older = !l->item.below || r->older < l->item.below ? r->older : 0;
+        memcpy(out->blocks, result->blocks, sizeof out->blocks);
+        out->pair = result->pair;
+        out->older = result->older;
     }
-    wire_arena_fini(&arena);
-    l->done(l, status);
+    fiber_release(f, mark);
+    return status;
 }
 
-int look_start(struct storage_server *s, struct look *l, uint64_t store, const struct look_query *q)
+void look_send(struct rpc_batch *batch, struct storage_server *s, uint64_t store, const struct look_query *q, struct rpc_answer *answer)
 {
     struct read_item item = {.pg = q->key.pg, .pg_epoch = q->pg_epoch, .ino = q->key.ino, .index = q->key.index, .count = BLOCKS_PER_CHUNK,
                              .below = q->below, .stubs = true};
     const struct read_req req = {.barrier = q->barrier, .items = {&item, 1}, .store = store};
-    struct rpc_link *link;
 
     ASSERT(!q->key.gen);
-    l->item = (struct chunk_read){.key = q->key, .count = BLOCKS_PER_CHUNK, .below = q->below};
-    if (store == s->id.store) {
-        l->read = (struct chunk_read_op){.items = &l->item, .n = 1, .done = self_looked};
-        chunk_store_read(s->cs, &l->read);
-        return 0;
-    }
-    link = server_peer(s, store);
-    if (!link)
-        return -TC_E_UNREACHABLE;
-    l->call.done = peer_looked;
-    rpc_call(link, &l->call, MSG_READ, &read_req_schema, &req, NULL, CALL_NS);
-    return 0;
+    peer_send(batch, s, store, MSG_READ, &req, NULL, CALL_NS, answer);
 }
 
-void look_cancel(struct storage_server *s, struct look *l)
+int look_take(struct rpc_answer *answer, const struct look_query *q, struct look *out)
 {
-    rpc_cancel(&l->call);
-    env_defer_cancel(s->env, &l->read.task);
-    chunk_read_op_fini(&l->read);
+    struct read_res res;
+    int status = rpc_decode(answer, &read_res_schema, &res);
+
+    if (status == 0)
+        status = res.items.n == 1 ? look_decode(res.items.items, BLOCKS_PER_CHUNK, q->below, out->blocks) : -TC_E_BAD_MESSAGE;
+    if (status == 0) {
+        const struct read_result *r = res.items.items;
+
+        out->pair = (struct chunk_pair){r->pair_epoch, r->pair_seq, r->size, r->mtime};
+        out->older = !q->below || r->older < q->below ? r->older : 0;
+    }
+    rpc_answers_fini(answer, 1);
+    return status;
 }
 
 /* ---- all replicas ---- */
-
-static void answered(struct look *l, int status)
-{
-    struct replica_answer *a = container_of(l, struct replica_answer, look);
-
-    a->status = status;
-    if (--a->all->outstanding == 0)
-        fiber_wake_soon(a->all->fiber);
-}
-
-/* This node gives itself no answer that it would withhold from a peer (PROTOCOL 4.6 and 6.5). */
-static void ask(struct replica_answers *all, uint64_t store, const struct look_query *q)
-{
-    struct storage_server *s = all->s;
-    struct replica_answer *a = &all->of[all->n++];
-    const bool withheld = store == s->id.store && (s->fenced_writes || joined_has_leftovers(s, q->key.pg));
-
-    a->store = store;
-    a->all = all;
-    a->look.done = answered;
-    if (withheld)
-        a->status = -TC_E_BUSY;
-    else
-        a->status = peer_would_stall(s, store) ? -TC_E_UNREACHABLE : look_start(s, &a->look, store, q);
-    all->outstanding += a->status == 0;
-}
 
 static void answers_free(void *object)
 {
     struct replica_answers *all = object;
 
     for (uint32_t i = 0; i < all->n; i++)
-        look_cancel(all->s, &all->of[i].look);
+        rpc_answers_fini(&all->of[i].reply, 1);
     free(all);
 }
 
-static struct replica_answers *ask_all(struct fiber *f, struct storage_server *s, struct chunk_key key, uint32_t below)
+static struct replica_answers *answers_new(struct fiber *f, const struct map_pg *pg)
 {
-    const struct map_pg *pg = &s->map->pgs[key.pg];
-    const struct look_query q = {.key = key, .pg_epoch = pg->epoch, .barrier = s->map->epoch, .below = below};
     struct replica_answers *all = tc_calloc(1, sizeof(*all) + ((size_t)pg->n + pg->n_next) * sizeof(*all->of));
 
-    *all = (struct replica_answers){.group = *pg, .s = s, .fiber = f};
+    all->group = *pg;
     for (unsigned i = 0; i < pg->n; i++)
-        ask(all, pg->voters[i], &q);
+        all->of[all->n++].store = pg->voters[i];
     for (unsigned i = 0; i < pg->n_next; i++) {
         if (!map_is_c1(pg, pg->next[i]))
-            ask(all, pg->next[i], &q);
+            all->of[all->n++].store = pg->next[i];
     }
     return fiber_hold(f, answers_free, all);
+}
+
+/* This node gives itself no answer that it would withhold from a peer (PROTOCOL 4.6 and 6.5). */
+static void ask_all(struct fiber *f, struct storage_server *s, const struct look_query *q, struct replica_answers *all)
+{
+    const size_t mark = fiber_mark(f);
+    struct rpc_batch *batch = rpc_batch_new(f);
+    struct replica_answer *own = NULL;
+
+    for (struct replica_answer *a = all->of; a < all->of + all->n; a++) {
+        a->all = all;
+        if (a->store == s->id.store)
+            own = a;
+        else if (peer_would_stall(s, a->store))
+            a->status = -TC_E_UNREACHABLE;
+        else
+            look_send(batch, s, a->store, q, &a->reply);
+    }
+    if (own)
+        own->status = s->fenced_writes || joined_has_leftovers(s, q->key.pg) ? -TC_E_BUSY : look_at_own(f, s, q->key, q->below, &own->look);
+    for (struct rpc_answer *reply; (reply = rpc_batch_next(batch, 0));) {
+        struct replica_answer *a = container_of(reply, struct replica_answer, reply);
+
+        a->status = look_take(reply, q, &a->look);
+    }
+    fiber_release(f, mark);
 }
 
 int look_at_replicas(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t index, uint32_t below,
                      const struct replica_answers **ret_answers)
 {
-    struct chunk_key key = {.ino = ino, .index = index};
-    const struct replica_answers *all;
+    struct look_query q = {.key = {.ino = ino, .index = index}, .below = below};
+    const bool shielded = f->shielded;
+    struct replica_answers *all;
     bool stale;
 
     if (fiber_cancelled(f))
         return -TC_E_CANCELLED;
     if (!s->map || !s->map->pgs)
         return -TC_E_NO_MAP;
-    key.pg = map_pg_of(s->map, ino, index);
-    all = ask_all(f, s, key, below);
-    while (all->outstanding)
-        fiber_wait(f);
-    stale = s->map->pgs[key.pg].epoch != all->group.epoch;
+    q.key.pg = map_pg_of(s->map, ino, index);
+    all = answers_new(f, &s->map->pgs[q.key.pg]);
+    q.pg_epoch = all->group.epoch;
+    q.barrier = s->map->epoch;
+    f->shielded = true;
+    ask_all(f, s, &q, all);
+    f->shielded = shielded;
+    stale = s->map->pgs[q.key.pg].epoch != all->group.epoch;
     for (uint32_t i = 0; i < all->n; i++)
         stale = stale || all->of[i].status == -TC_E_STALE_EPOCH;
     if (stale)
@@ -231,8 +215,7 @@ static void replica_read_free(void *object)
 {
     struct replica_read *rd = object;
 
-    env_defer_cancel(rd->s->env, &rd->op.task);
-    chunk_read_op_fini(&rd->op);
+    buf_unref(rd->payload);
     free(rd);
 }
 
@@ -245,23 +228,18 @@ struct replica_read *replica_read_new(struct fiber *f, struct storage_server *s)
     return fiber_hold(f, replica_read_free, rd);
 }
 
-static void self_read(struct chunk_read_op *op)
-{
-    struct replica_read *rd = container_of(op, struct replica_read, op);
-
-    rd->done = true;
-    fiber_wake_soon(rd->fiber);
-}
-
 static int read_self(struct replica_read *rd)
 {
-    rd->done = false;
-    chunk_store_read(rd->s->cs, &rd->op);
-    while (!rd->done)
-        fiber_wait(rd->fiber);
-    if (rd->item.status == 0)
-        memcpy(rd->blocks, rd->item.blocks, rd->item.count * sizeof(*rd->blocks));
-    return rd->item.status;
+    const size_t mark = fiber_mark(rd->fiber);
+    const struct chunk_read_op *op = local_read(rd->fiber, rd->s, &rd->item, 1, false);
+    const int status = op->items->status;
+
+    rd->payload = op->payload ? buf_ref(op->payload) : NULL;
+    rd->item.pair = op->items->pair;
+    if (status == 0)
+        memcpy(rd->blocks, op->items->blocks, rd->item.count * sizeof(*rd->blocks));
+    fiber_release(rd->fiber, mark);
+    return status;
 }
 
 static int read_peer(struct replica_read *rd, uint64_t store)
@@ -278,7 +256,7 @@ static int read_peer(struct replica_read *rd, uint64_t store)
 
     rpc_batch_send(batch, server_peer(rd->s, store), &q, a);
     (void)rpc_batch_next(batch, 0);
-    rd->op.payload = TAKE(a->payload);
+    rd->payload = TAKE(a->payload);
     status = rpc_decode(a, &read_res_schema, &res);
     if (status < 0)
         return status;
@@ -291,8 +269,7 @@ int replica_fetch(struct replica_read *rd, uint64_t store)
     int status;
 
     ASSERT(rd->item.count <= BLOCKS_PER_CHUNK);
-    chunk_read_op_fini(&rd->op);
-    rd->op = (struct chunk_read_op){.items = &rd->item, .n = 1, .done = self_read};
+    rd->payload = buf_unref(rd->payload);
     rd->item.key.pg = map_pg_of(rd->s->map, rd->item.key.ino, rd->item.key.index);
     rd->item.data = true;
     status = store == rd->s->id.store ? read_self(rd) : read_peer(rd, store);
@@ -300,9 +277,9 @@ int replica_fetch(struct replica_read *rd, uint64_t store)
         rd->data[b] = NULL;
         if (!block_has_payload(&rd->blocks[b]))
             continue;
-        if (!rd->op.payload || rd->op.payload->len - at < BLOCK_SIZE)
+        if (!rd->payload || rd->payload->len - at < BLOCK_SIZE)
             return -TC_E_BAD_MESSAGE;
-        rd->data[b] = rd->op.payload->data + at;
+        rd->data[b] = rd->payload->data + at;
         at += BLOCK_SIZE;
     }
     return status;

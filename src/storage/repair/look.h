@@ -19,21 +19,16 @@ static inline bool blocks_share_run(const struct chunk_block *a, const struct ch
 /* ---- one replica ---- */
 
 struct look {
-    void (*done)(struct look *l, int status);
-    /* These are the answer, if the status is 0. */
     struct chunk_block blocks[BLOCKS_PER_CHUNK];
     struct chunk_pair pair;
     uint32_t older; /* A look below this generation finds versions that these hide; 0 if there are none. */
-    /* The rest is private, except that the caller may hurry the call. */
-    struct chunk_read item;
-    struct chunk_read_op read;
-    struct rpc_call call;
 };
 
-/* @store may be this node. Returns UNREACHABLE if the map has no address for it. Otherwise done() follows, in a later callback. */
-TC_MUST_CHECK int look_start(struct storage_server *s, struct look *l, uint64_t store, const struct look_query *q);
-/* No done() follows. While @l is under way, this is allowed only if the server is closing. */
-void look_cancel(struct storage_server *s, struct look *l);
+/* Looks at this node's replica. After an error, @out is unchanged. */
+int look_at_own(struct fiber *f, struct storage_server *s, struct chunk_key key, uint32_t below, struct look *out);
+/* Asks another node. Once @batch has returned @answer, look_take() decodes and frees it. */
+void look_send(struct rpc_batch *batch, struct storage_server *s, uint64_t store, const struct look_query *q, struct rpc_answer *answer);
+TC_MUST_CHECK int look_take(struct rpc_answer *answer, const struct look_query *q, struct look *out);
 /* Decodes one item of a reply to READ or VERIFY. Returns its status, or BAD_MESSAGE unless it has @count blocks that respect @below. */
 TC_MUST_CHECK int look_decode(const struct read_result *r, uint32_t count, uint32_t below, struct chunk_block *out);
 /* The same, without regard to the status and the generations. */
@@ -41,20 +36,19 @@ bool read_result_blocks(const struct read_result *r, uint32_t count, struct chun
 /* The reverse, which sets the runs and checksums of @r. Returns false if @arena is exhausted. */
 bool read_result_encode(struct read_result *r, const struct chunk_block *blocks, uint32_t count, struct wire_arena *arena);
 
-/* ---- all replicas, from a fiber ---- */
+/* ---- all replicas ---- */
 
 struct replica_answer {
     uint64_t store;
     int status;
     struct look look;
-    struct replica_answers *all;
+    const struct replica_answers *all;
+    struct rpc_answer reply; /* private */
 };
 
 struct replica_answers {
     struct map_pg group; /* the epoch, the sets and the quorums under which all answers were given */
-    struct storage_server *s;
-    struct fiber *fiber;
-    uint32_t n, outstanding;
+    uint32_t n;
     struct replica_answer of[]; /* the members of C1, and then those that are only in C2 */
 };
 
@@ -66,7 +60,7 @@ struct replica_answers {
 TC_MUST_CHECK int look_at_replicas(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t index, uint32_t below,
                                    const struct replica_answers **ret_answers);
 
-/* ---- the data of one replica, from a fiber ---- */
+/* ---- the data of one replica ---- */
 
 struct replica_read {
     struct chunk_read item; /* The caller sets the inode, the index, `first`, `count` and `below`. */
@@ -76,8 +70,7 @@ struct replica_read {
     /* The rest is private. */
     struct storage_server *s;
     struct fiber *fiber;
-    struct chunk_read_op op;
-    bool done;
+    struct buf *payload;
 };
 
 /* The result belongs to the fiber. */

@@ -25,9 +25,9 @@ static int save(const struct quarantine_blocks *q, const char *dir)
     return r < 0 ? r : vfs_sync_dir(q->s->vfs, dir);
 }
 
-static void job_run(struct env_job *job)
+static void job_run(void *arg)
 {
-    struct quarantine_blocks *q = container_of(job, struct quarantine_blocks, job);
+    struct quarantine_blocks *q = arg;
     uint64_t last = 0;
     uint32_t n = 0;
     int r = aside_count(q->s->vfs, q->s->dir, DAMAGED_MARK, &n, &last);
@@ -41,22 +41,14 @@ static void job_run(struct env_job *job)
     free(dir);
 }
 
-static void job_done(struct env_job *job)
+int quarantine_blocks(struct fiber *f, struct quarantine_blocks *q)
 {
-    struct quarantine_blocks *q = container_of(job, struct quarantine_blocks, job);
-
-    ASSERT(q->s->busy > 0);
+    q->s->busy++;
+    fiber_run_job(f, &q->s->jobs, job_run, q);
     q->s->busy--;
     aside_keeper_measure(q->s->aside);
     if (q->status == 0)
         LOG_WARN("storage", "quarantined blocks of a former replica, which may be outdated, because the current replicas have lost theirs",
                  "ino=%" PRIu64 " index=%u dir=%s", q->key.ino, q->key.index, q->s->dir);
-    q->done(q, q->status);
-}
-
-void quarantine_blocks_start(struct quarantine_blocks *q)
-{
-    q->job = (struct env_job){.run = job_run, .done = job_done};
-    q->s->busy++;
-    env_job_submit(q->s->env, &q->s->jobs, &q->job);
+    return q->status;
 }

@@ -11,11 +11,9 @@ struct quarantine_blocks {
     struct storage_server *s;
     struct chunk_key key;                  /* with the generation of the blocks */
     uint64_t pg_epoch;                     /* It tells this copy from earlier ones. */
-    const uint8_t *data[BLOCKS_PER_CHUNK]; /* NULL: nothing to save. The bytes must stay until the end. */
-    void (*done)(struct quarantine_blocks *q, int status); /* 0: the blocks are durable */
-    struct env_job job;
-    int status;
+    const uint8_t *data[BLOCKS_PER_CHUNK]; /* NULL: nothing to save */
+    int status;                            /* private */
 };
 
-/* The server counts as busy until the end, so this is never cancelled. */
-void quarantine_blocks_start(struct quarantine_blocks *q);
+/* Returns 0 once the blocks are durable. */
+TC_MUST_CHECK int quarantine_blocks(struct fiber *f, struct quarantine_blocks *q);

@@ -159,16 +159,24 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum g
 
 static void round_cancel(struct recovery *r)
 {
-    digest_round_cancel(&r->round);
-    free(TAKE(r->round.groups));
+    if (r->round)
+        fiber_cancel(TAKE(r->round));
 }
 
-static void round_done(struct digest_round *round)
+static void compare_wanted(struct fiber *f, struct recovery *r)
 {
-    struct recovery *r = container_of(round, struct recovery, round);
+    const uint32_t affordable = WORK_BUDGET * SCANNED_PER_UNIT / MAX(r->s->map->n_stores, 1u) + 1; /* Each peer takes a pass. */
+    const uint32_t max = (uint32_t)MIN(r->n_digest, (uint64_t)MIN(DIGESTS_MAX, affordable));
+    struct digest_group *groups = fiber_alloc(f, max * sizeof(*groups), NULL);
+    uint32_t i, n = 0;
 
-    for (uint32_t i = 0; i < round->n; i++) {
-        const struct digest_group *g = &round->groups[i];
+    for (i = 0; i < r->n_pgs && n < max; i++) {
+        if (r->pgs[i].want == WORK_DIGEST)
+            groups[n++].pg = i;
+    }
+    count_table_pass(i, 0);
+    compare_digests(f, r->s, groups, n);
+    for (const struct digest_group *g = groups; g < groups + n && !fiber_cancelled(f); g++) {
         const struct pg_state *p = &r->pgs[g->pg];
 
         if (p->want != WORK_DIGEST || r->s->map->pgs[g->pg].epoch != g->epoch)
@@ -176,24 +184,20 @@ static void round_done(struct digest_round *round)
         r->done += g->verdict == DIGESTS_EQUAL && !p->quick;
         want(r, g->pg, g->verdict == DIGESTS_EQUAL || (g->verdict == DIGESTS_NO_QUORUM && p->quick) ? WORK_NONE : WORK_COMPARE);
     }
-    free(TAKE(round->groups));
-    recovery_run(r);
 }
 
-static void round_start(struct recovery *r)
+static int round_run(struct fiber *f, void *recovery)
 {
-    uint32_t max = MIN(DIGESTS_MAX, WORK_BUDGET * SCANNED_PER_UNIT / MAX(r->s->map->n_stores, 1u) + 1); /* Each peer takes a pass. */
-    uint32_t i;
+    struct recovery *r = recovery;
 
-    max = (uint32_t)MIN(r->n_digest, (uint64_t)max);
-    r->round.groups = tc_calloc(max, sizeof(*r->round.groups));
-    r->round.n = 0;
-    for (i = 0; i < r->n_pgs && r->round.n < max; i++) {
-        if (r->pgs[i].want == WORK_DIGEST)
-            r->round.groups[r->round.n++].pg = i;
+    r->round = f;
+    if (fiber_sleep_ms(f, 0) == 0 && r->n_digest)
+        compare_wanted(f, r);
+    if (!fiber_cancelled(f)) {
+        r->round = NULL;
+        recovery_run(r);
     }
-    count_table_pass(i, 0);
-    digest_round_start(&r->round);
+    return 0;
 }
 
 /* ---- all of them --------------------------------------------------------------------------------------------------------------- */
@@ -255,8 +259,8 @@ static bool start_groups(struct recovery *r, enum priority priority)
         r->cursor = pg + 1 < r->n_pgs ? pg + 1 : 0;
         if (p->want != WORK_NONE && p->want != WORK_DIGEST && !p->running && now >= p->retry_at && priority_of(p) <= priority &&
             !recovery_spares_space(r, pg, p->want, 0) && (p->want != WORK_DROP || r->n_dropping < DROPS_AT_ONCE) &&
-            !awaits_writes(r, p->want))
-            group_start(r, pg, p->want);
+            !awaits_writes(r, p->want) && group_start(r, pg, p->want) < 0)
+            return false;
     }
     return true;
 }
@@ -268,9 +272,8 @@ void recovery_run(struct recovery *r)
 
     if (!s->map || !s->map->pgs || !s->registered)
         return;
-    groups_resume(r);
-    if (r->n_digest && !r->round.groups)
-        round_start(r);
+    if (r->n_digest && !r->round)
+        (void)fiber_start(&s->fibers, round_run, r); /* The next tick makes up for a failure. */
     for (unsigned priority = r->scan_from; priority < PRIORITIES && start_groups(r, priority); priority++)
         r->scan_from = priority + 1;
 }
@@ -432,6 +435,7 @@ void recovery_map_changed(struct storage_server *s)
     retry_without_quorum(r);
     survey(r);
     holders_survey(r);
+    groups_map_changed(r);
     recovery_run(r);
 }
 
@@ -532,7 +536,6 @@ int recovery_open(struct storage_server *s)
     if (!s->cfg.quick_compare_ns)
         s->cfg.quick_compare_ns = QUICK_EVERY_NS;
     r->page = group_page_size(s->cfg.memory.listings);
-    r->round = (struct digest_round){.s = s, .done = round_done};
     r->timer.fn = tick;
     env_queue_init(s->env, &r->holders.queue, true);
     s->recovery = r;
@@ -551,8 +554,7 @@ void recovery_close(struct storage_server *s)
     if (!r)
         return;
     env_timer_cancel(s->env, &r->timer);
-    round_cancel(r);
-    groups_free(r);
+    ASSERT(!r->works); /* Their fibers have been abandoned. */
     holders_fini(&r->holders);
     free(r->pgs);
     free(r);

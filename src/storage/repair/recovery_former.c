@@ -2,7 +2,7 @@
 /*
  * This node's former replicas: what it still has of the placement groups that it has left, or is rejoining (PROTOCOL 6.5 and 6.12).
  *
- * recovery_group.c passes each of their chunks to removal_start(), which deletes it only if the group does not need it (retire.h). A pass
+ * recovery_group.c passes each of their chunks to former_remove_chunk(), which deletes it only if the group does not need it (retire.h). A pass
  * that has kept a chunk is repeated, at growing intervals. Heartbeats report what is left, so that a drain ends only when the node is
  * empty, and so that the status can name a node that keeps chunks.
  */
@@ -10,6 +10,7 @@
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
 #include "common/wire/survival.h"
+#include "storage/background/local_store.h"
 #include "storage/repair/recovery_int.h"
 
 /* A drain may be waiting for a chunk that is needed. Only a read error that passes, or a deletion, changes a last resort. */
@@ -18,41 +19,23 @@ static const struct backoff_rule as_last_resort = {.first_ms = 500, .max_ms = 12
 
 /* ---- one chunk ---- */
 
-static void purged(struct chunk_purge_op *op, int status)
+int former_remove_chunk(struct fiber *f, struct retire *retire)
 {
-    struct removal *m = container_of(op, struct removal, purge);
+    struct storage_server *s = retire->s;
+    const bool rejoining = retire->one_suffices;
+    const int status = retire_chunk(f, retire);
+    struct pg_state *p = &s->recovery->pgs[retire->key.pg];
 
-    m->done(m, status);
-}
-
-static void judged(struct retire *retire, int status)
-{
-    struct removal *m = container_of(retire, struct removal, retire);
-    struct pg_state *p = &retire->s->recovery->pgs[retire->key.pg];
-    bool rejoining = retire->one_suffices;
-
-    if (status < 0 || (rejoining && !retire->foreign)) { /* The latter chunk stays, and the backfill completes it. */
-        m->done(m, status);
-        return;
-    }
+    if (status < 0 || (rejoining && !retire->foreign)) /* The latter chunk stays, and the backfill completes it. */
+        return status;
     /* A chunk that is no use to the group does not keep a node from rejoining it. */
     if (retire->need == RETIRE_NEEDED || (retire->need == RETIRE_LAST_RESORT && !rejoining)) {
         p->former.keeping++;
         p->former.needed = p->former.needed || retire->need == RETIRE_NEEDED;
-        m->done(m, 0);
-        return;
+        return 0;
     }
-    ASSERT(rejoining || !map_is_voter(&retire->s->map->pgs[retire->key.pg], retire->s->id.store));
-    m->purge = (struct chunk_purge_op){.key = retire->key, .spared = retire->spared, .n_spared = retire->n_spared, .done = purged};
-    status = chunk_store_purge(retire->s->cs, &m->purge);
-    if (status < 0)
-        m->done(m, status);
-}
-
-void removal_start(struct removal *m)
-{
-    m->retire.done = judged;
-    retire_start(&m->retire);
+    ASSERT(rejoining || !map_is_voter(&s->map->pgs[retire->key.pg], s->id.store));
+    return local_purge(f, s, retire->key, retire->spared, retire->n_spared);
 }
 
 /* ---- one group ---- */

@@ -101,7 +101,6 @@ struct recovery {
     bool began_empty;       /* The data directory was new when this process started. */
     uint32_t healing;       /* chunks and batches under way, except in drops */
     uint32_t page;          /* chunks in a page of a manifest */
-    uint64_t paused;        /* No chunk is started before this time. */
     uint64_t probe_at;      /* the last turn that was given to a group without a quorum */
     uint64_t no_space_at;   /* when the disk was last seen full; 0 once the groups have been compared since */
     bool tight;             /* Free space is below store_tight_below(). */
@@ -110,7 +109,7 @@ struct recovery {
     unsigned scan_from;     /* enum priority: no more urgent group was ready to start at the last scan */
     struct pg_work *works;
     struct holders holders;
-    struct digest_round round; /* It is under way while it has groups. */
+    struct fiber *round; /* that compares digests, or NULL */
     struct env_timer timer;
     uint64_t full_at, quick_at; /* the next periodic comparisons */
     uint64_t full_changes;      /* chunk_store_changes() when the last full one began */
@@ -131,13 +130,8 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum g
 void recovery_note_unsettled(struct recovery *r, uint64_t pg);
 
 /* recovery_former.c */
-struct removal { /* deletes one chunk of a former replica, unless it must be kept */
-    struct retire retire; /* The caller fills in what precedes its `done`, and sets one_suffices for WORK_SHED. */
-    struct chunk_purge_op purge;
-    void (*done)(struct removal *m, int status); /* as in struct retire; keeping the chunk is no error */
-    void *arg;
-};
-void removal_start(struct removal *m);
+/* Deletes one chunk of a former replica, unless it must be kept, which is no error. For WORK_SHED, the caller sets one_suffices. */
+TC_MUST_CHECK int former_remove_chunk(struct fiber *f, struct retire *retire);
 /* Whether the group is moving, has too few members or survives too little, so that its former replicas are left alone. */
 bool former_must_stay(const struct recovery *r, const struct map_pg *pg);
 void former_set_remains(struct recovery *r, uint64_t pg, enum remains remains);
@@ -154,7 +148,6 @@ void holders_beat(struct holders *h, struct store_beat_req *req);
 
 /* recovery_group.c */
 uint32_t group_page_size(uint64_t memory_bytes);
-void group_start(struct recovery *r, uint64_t pg, enum group_work kind);
-void groups_resume(struct recovery *r);            /* Continues the groups that wait for their turn to copy. */
+TC_MUST_CHECK int group_start(struct recovery *r, uint64_t pg, enum group_work kind);
+void groups_map_changed(struct recovery *r);       /* Wakes the groups that wait for a turn under an outdated epoch. */
 uint64_t groups_backlog(const struct recovery *r); /* chunks that are due, except in periodic comparisons and drops */
-void groups_free(struct recovery *r);

@@ -24,22 +24,19 @@ struct retire {
     uint64_t members[PG_VOTERS_MAX]; /* at least a read quorum of C1, without this node; all of them must answer */
     uint32_t n_members;
     bool one_suffices; /* This node is about to copy the chunk back, so it only needs one member to have each block intact. */
-    /*
-     * Runs once, on the loop, and never from inside retire_start(). If @status is 0, the group has kept its epoch since the start, and the
-     * results hold until the callback returns.
-     */
-    void (*done)(struct retire *r, int status);
+    /* These are the results. */
     enum retire_need need;
     bool foreign; /* The replica has a version that the group does not use, so it must not become part of the group (PROTOCOL 6.5). */
-    /* With one_suffices: the blocks that a purge must spare, because a member may lack them. They last until the callback returns. */
+    /* With one_suffices: the blocks that a purge must spare, because a member may lack them. They belong to the fiber. */
     struct spared_block *spared;
     uint32_t n_spared;
-    struct retire_work *work;
 };
 
-void retire_start(struct retire *r);
-/* Only while the server is closing. Does nothing unless @r is under way. */
-void retire_cancel(struct retire *r);
+/*
+ * Returns 0 if the group has kept its epoch since the start. The results then hold until the fiber waits again. It runs to its end even if
+ * the fiber is cancelled.
+ */
+TC_MUST_CHECK int retire_chunk(struct fiber *f, struct retire *r);
 
 /* ---- retire_judge.c: the decision for one block ---- */
 

@@ -129,7 +129,6 @@ static void patient_free(struct patient *p)
     struct patient_file *file = p->file;
     struct scrub *c = p->c;
 
-    heal_cancel(&p->heal);
     ASSERT(c->n_healing >= p->busy && c->n_failed >= p->failed);
     c->n_healing -= p->busy;
     count_patient(p, -1);
@@ -203,7 +202,7 @@ static void later(struct patient *p, bool failed)
     uint64_t now = env_now(c->s->env);
     struct backoff_rule rule = {.first_ms = RETRY_MS};
 
-    ASSERT(p->busy && c->n_healing > 0 && !p->heal.work);
+    ASSERT(p->busy && c->n_healing > 0);
     c->n_healing--;
     p->busy = false;
     if (failed && !p->failed) {
@@ -223,20 +222,14 @@ static void later(struct patient *p, bool failed)
     env_timer_set(c->s->env, &c->timer, now);
 }
 
-static void on_healed(struct heal *h, int status)
-{
-    fiber_complete(h->arg, status, (struct fiber_reply){0});
-}
-
 static int heal(struct fiber *f, struct patient *p, bool idle, bool clean, bool accepted)
 {
     int r;
 
     p->heal = (struct heal){.s = p->c->s, .key = p->key, .mode = HEAL_LOCAL, .unsettled = !idle, .idle = idle,
-                            .clean = idle && clean, .accepted = accepted, .done = on_healed, .arg = f};
+                            .clean = idle && clean, .accepted = accepted};
     p->worsened = false;
-    heal_start(&p->heal);
-    r = fiber_await(f);
+    r = heal_chunk(f, &p->heal);
     p->tried = true;
     if (r == 0) /* The group still needs a survivor's node, until an administrator has accepted its replica. */
         set_lost(p, p->heal.lost && !p->heal.unconfirmed && !p->worsened);
@@ -438,7 +431,7 @@ void scrub_newly_damaged(struct storage_server *s, const struct chunk_key *key)
 {
     struct patient *p = patient_find(s, key);
 
-    if (p && !heal_is_recording(&p->heal)) {
+    if (p && !p->heal.recording) {
         p->accepted_until = 0;
         p->heal.accepted = false;
         p->worsened = true;
@@ -447,7 +440,7 @@ void scrub_newly_damaged(struct storage_server *s, const struct chunk_key *key)
     }
     p = admit(s, key, false);
     /* A new replica only records what the others have lost. */
-    if (p && !heal_is_recording(&p->heal) && is_served(s, key) && !chunk_store_is_covering(s->cs))
+    if (p && !p->heal.recording && is_served(s, key) && !chunk_store_is_covering(s->cs))
         losses_note_damage(s, key->ino, key->index, key->index);
 }
 

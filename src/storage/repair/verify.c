@@ -2,49 +2,29 @@
 /* Implements verify.h. */
 #include "storage/repair/verify.h"
 
+#include "storage/background/local_store.h"
 #include "storage/chunks/chunk_digests.h"
 
 #define VALID_NS (3600 * NS_PER_S) /* long enough for the transition of a large group on a busy spinning disk */
 
-static void read_below(struct verify *v, uint32_t below);
-
-static void read_done(struct chunk_read_op *op)
+int verify_chunk(struct fiber *f, struct storage_server *s, struct chunk_key key)
 {
-    struct verify *v = container_of(op, struct verify, read);
-    int status = v->item.status;
+    const size_t mark = fiber_mark(f);
+    struct chunk_read item = {.key = key, .count = BLOCKS_PER_CHUNK, .data = true};
+    bool intact = true;
+    int status;
 
-    for (uint32_t b = 0; status == 0 && b < v->item.count; b++)
-        v->intact = v->intact && v->item.blocks[b].kind != RUN_UNKNOWN;
-    chunk_read_op_fini(op);
-    v->reading = false;
-    if (status == 0 && v->item.older)
-        read_below(v, v->item.older);
-    else
-        v->done(v, status);
-}
+    ASSERT(key.gen == 0);
+    do {
+        const struct chunk_read *result = local_read(f, s, &item, 1, true)->items;
 
-static void read_below(struct verify *v, uint32_t below)
-{
-    v->item = (struct chunk_read){.key = v->key, .count = BLOCKS_PER_CHUNK, .data = true, .below = below};
-    v->read = (struct chunk_read_op){.items = &v->item, .n = 1, .from_disk = true, .done = read_done};
-    v->reading = true;
-    chunk_store_read(v->s->cs, &v->read);
-}
-
-void verify_start(struct verify *v)
-{
-    ASSERT(!v->reading && v->key.gen == 0);
-    v->intact = true;
-    read_below(v, 0);
-}
-
-void verify_cancel(struct verify *v)
-{
-    if (!v->reading)
-        return;
-    env_defer_cancel(v->s->env, &v->read.task);
-    chunk_read_op_fini(&v->read);
-    v->reading = false;
+        status = result->status;
+        for (uint32_t b = 0; status == 0 && b < result->count; b++)
+            intact = intact && result->blocks[b].kind != RUN_UNKNOWN;
+        item.below = result->older;
+        fiber_release(f, mark);
+    } while (status == 0 && item.below);
+    return status < 0 ? status : intact;
 }
 
 void verified_range_add(struct verified_range *range, uint64_t epoch, uint64_t now, const struct chunk_key *after,

@@ -9,21 +9,8 @@
 
 #include "storage/server/server_int.h"
 
-struct verify {
-    struct storage_server *s;
-    struct chunk_key key;
-    /* Runs once, on the loop, and never from inside verify_start(). An error means that the chunk could not be examined. */
-    void (*done)(struct verify *v, int status);
-    void *arg;
-    bool intact; /* the result: no block is unknown */
-    bool reading;
-    struct chunk_read item;
-    struct chunk_read_op read;
-};
-
-void verify_start(struct verify *v);
-/* Only while the server is closing. Does nothing unless @v is under way. */
-void verify_cancel(struct verify *v);
+/* Returns 1 if no block is unknown, 0 if some is, or an error if the chunk could not be examined. */
+TC_MUST_CHECK int verify_chunk(struct fiber *f, struct storage_server *s, struct chunk_key key);
 
 /* The first chunks of a placement group, which were verified during one transition. */
 struct verified_range {

@@ -78,25 +78,6 @@ static int compare_view(struct fiber *f, struct storage_server *s, const struct 
     return r;
 }
 
-struct own_look {
-    struct look look;
-    struct storage_server *s;
-    struct fiber *f;
-};
-
-static void own_looked(struct look *l, int status)
-{
-    fiber_complete(container_of(l, struct own_look, look)->f, status, (struct fiber_reply){0});
-}
-
-static void own_look_free(void *object)
-{
-    struct own_look *own = object;
-
-    look_cancel(own->s, &own->look);
-    free(own);
-}
-
 /* Goes from the live file to the oldest generation that this disk or a replica retains. */
 static int compare(struct fiber *f, struct storage_server *s, const struct chunk_key *key, struct comparison *c)
 {
@@ -106,26 +87,22 @@ static int compare(struct fiber *f, struct storage_server *s, const struct chunk
 
     memset(c, 0, sizeof(*c));
     do {
-        struct own_look *own = fiber_hold(f, own_look_free, tc_calloc(1, sizeof(*own)));
+        struct look *own = fiber_alloc(f, sizeof(*own), NULL);
         const struct replica_answers *all = NULL;
         uint32_t older;
 
-        own->s = s;
-        own->f = f;
-        own->look.done = own_looked;
-        r = look_start(s, &own->look, s->id.store, &(struct look_query){.key = *key, .below = below});
-        r = r < 0 ? r : fiber_await(f);
+        r = look_at_own(f, s, *key, below, own);
         r = r < 0 ? r : look_at_replicas(f, s, key->ino, key->index, below, &all);
         if (r < 0)
             break;
-        older = own->look.older;
+        older = own->older;
         for (const struct replica_answer *a = all->of; a < all->of + all->group.n; a++) {
             c->unheard = c->unheard || (a->status < 0 && map_store_there(s->map, a->store));
             older = a->status < 0 ? older : MAX(older, a->look.older);
         }
         if (!below)
-            memcpy(c->live, own->look.blocks, sizeof c->live);
-        r = compare_view(f, s, key, below ? own->look.blocks : c->live, all, c);
+            memcpy(c->live, own->blocks, sizeof c->live);
+        r = compare_view(f, s, key, below ? own->blocks : c->live, all, c);
         below = !below || older < below ? older : 0;
         fiber_release(f, mark);
     } while (r == 0 && below);
@@ -154,38 +131,16 @@ static void omit_garbage(struct fiber *f, struct storage_server *s, const struct
     }
 }
 
-struct handover {
-    struct retire retire;
-    struct fiber *f;
-};
-
-static void handed_over(struct retire *retire, int status)
-{
-    fiber_complete(container_of(retire, struct handover, retire)->f, status, (struct fiber_reply){0});
-}
-
-static void handover_free(void *object)
-{
-    struct handover *h = object;
-
-    retire_cancel(&h->retire);
-    free(h);
-}
-
 static int hand_over(struct fiber *f, struct storage_server *s, const struct chunk_key *key)
 {
     const struct map_pg *pg = &s->map->pgs[key->pg];
-    struct handover *h = fiber_hold(f, handover_free, tc_malloc(sizeof(*h)));
+    struct retire r = {.s = s, .key = *key};
 
-    *h = (struct handover){.retire = {.s = s, .key = *key, .done = handed_over}, .f = f};
     for (uint32_t i = 0; i < pg->n; i++) {
         if (map_store_there(s->map, pg->voters[i]))
-            h->retire.members[h->retire.n_members++] = pg->voters[i];
+            r.members[r.n_members++] = pg->voters[i];
     }
-    if (h->retire.n_members < heal_sources(pg))
-        return -TC_E_QUORUM_LOST;
-    retire_start(&h->retire);
-    return fiber_await(f);
+    return r.n_members < heal_sources(pg) ? -TC_E_QUORUM_LOST : retire_chunk(f, &r);
 }
 
 int rescue_chunk(struct fiber *f, struct rescue *r, const struct chunk_key *key)

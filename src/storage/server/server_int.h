@@ -139,8 +139,7 @@ struct request {
     uint64_t read_blocks;
     uint64_t begun;    /* a client's: when it came */
     bool held, giving; /* a peer's read of data: waits for its turn, has it */
-    uint32_t at;       /* SIZE_QUERY, RECONCILE: progress */
-    uint32_t left;
+    uint32_t at;       /* SIZE_QUERY: progress */
     int status;
     struct size_query_res size_res;
     struct chunk_seek_res seek_res;
@@ -481,14 +480,10 @@ struct heal {
     bool accepted; /* The operator has made one vote enough, in every generation (PROTOCOL 4.13). */
     bool lost;  /* result: some block is lost (PROTOCOL 4.13), which alone is no error */
     bool unconfirmed; /* result: One of those blocks has its newest known version intact on some replica. */
-    void (*done)(struct heal *h, int status); /* on the loop, never from inside heal_start(); h is the caller's */
-    void *arg;
-    struct heal_work *work;
+    bool recording; /* It is recording lost blocks, which the chunk store reports as corruption. */
 };
-void heal_start(struct heal *h);
-TC_MUST_CHECK int heal_and_wait(struct fiber *f, struct heal how); /* It sets done() and arg itself. */
-void heal_cancel(struct heal *h); /* no done() comes */
-bool heal_is_recording(const struct heal *h); /* It is recording lost blocks, which the chunk store reports as corruption. */
+/* It runs to its end even if the fiber is cancelled. */
+TC_MUST_CHECK int heal_chunk(struct fiber *f, struct heal *h);
 
 /* recovery.c */
 int recovery_open(struct storage_server *s);

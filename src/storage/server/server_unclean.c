@@ -169,42 +169,32 @@ void handle_chunk_seek(struct request *q)
 
 /* ---- RECONCILE ------------------------------------------------------------------------------------------------ */
 
-static void reconcile_step(struct request *q);
-
-static void reconcile_done(struct heal *h, int status)
+static int reconcile_chunk(struct fiber *f, void *heal)
 {
-    struct request *q = h->arg;
-
-    if (status < 0 && q->status == 0)
-        q->status = status;
-    free(h);
-    q->left--;
-    reconcile_step(q);
+    return heal_chunk(f, heal);
 }
 
-static void reconcile_step(struct request *q)
+static int reconcile(struct fiber *f, void *request)
 {
-    struct storage_server *s = q->s;
+    struct request *q = request;
     const struct reconcile_req *req = &q->u.reconcile;
+    struct fiber_group chunks = {.parent = f, .max = RECONCILE_AT_ONCE};
 
-    while (q->status == 0 && q->left < RECONCILE_AT_ONCE && q->at < req->indexes.n) {
-        uint32_t index = (uint32_t)req->indexes.items[q->at++];
-        struct heal *h = tc_calloc(1, sizeof(*h));
+    for (uint32_t i = 0; i < req->indexes.n && chunks.status == 0; i++) {
+        const uint32_t index = (uint32_t)req->indexes.items[i];
+        const struct heal h = {.s = q->s, .key = {map_pg_of(q->s->map, req->ino, index), req->ino, index, 0}, .mode = HEAL_ALL,
+                               .from_epoch = req->from_epoch};
 
-        *h = (struct heal){.s = s, .key = {map_pg_of(s->map, req->ino, index), req->ino, index, 0}, .mode = HEAL_ALL,
-                           .from_epoch = req->from_epoch, .done = reconcile_done, .arg = q};
-        q->left++;
-        heal_start(h);
+        (void)fiber_group_start(&chunks, reconcile_chunk, &h, sizeof(h));
     }
-    if (!q->left)
-        request_reply(q, q->status, NULL, NULL, NULL);
+    request_reply(q, fiber_group_wait(&chunks, 0), NULL, NULL, NULL);
+    return 0;
 }
 
 void handle_reconcile(struct request *q)
 {
-    if (q->u.reconcile.indexes.n > RECONCILE_MAX) {
+    if (q->u.reconcile.indexes.n > RECONCILE_MAX)
         request_reply(q, -TC_E_LIMIT, NULL, NULL, NULL);
-        return;
-    }
-    reconcile_step(q);
+    else if (fiber_start(&q->s->fibers, reconcile, q) < 0)
+        request_reply(q, -TC_E_BACKPRESSURE, NULL, NULL, NULL);
 }

@@ -399,43 +399,15 @@ struct audit {
     struct chunk_key key;
 };
 
-struct own_look {
-    struct look look;
-    struct storage_server *s;
-    struct fiber *f;
-    int status; /* positive while it is under way */
-};
-
-static void own_look_done(struct look *l, int status)
-{
-    struct own_look *own = container_of(l, struct own_look, look);
-
-    own->status = status;
-    fiber_wake_soon(own->f);
-}
-
-static void own_look_free(void *object)
-{
-    struct own_look *own = object;
-
-    look_cancel(own->s, &own->look);
-    free(own);
-}
-
 /* Reads the chunk's versions below the generation *@below into @q, and advances that. Returns whether there are stubs among them. */
 static bool next_generation(struct inquiry *q, const struct chunk_key *key, uint32_t *below)
 {
-    struct own_look *own = fiber_hold(q->f, own_look_free, tc_calloc(1, sizeof(*own)));
+    struct look *own = fiber_alloc(q->f, sizeof(*own), NULL);
     bool any = false;
 
-    own->look.done = own_look_done;
-    own->s = q->s;
-    own->f = q->f;
-    own->status = look_start(q->s, &own->look, q->s->id.store, &(struct look_query){.key = *key, .below = *below}) == 0;
-    while (own->status > 0)
-        fiber_wait(q->f);
-    memcpy(q->blocks, own->look.blocks, sizeof q->blocks); /* A row that cannot be read is left to DAMAGED_CHUNKS. */
-    *below = !*below || own->look.older < *below ? own->look.older : 0;
+    (void)look_at_own(q->f, q->s, *key, *below, own); /* A row that cannot be read is left to DAMAGED_CHUNKS. */
+    memcpy(q->blocks, own->blocks, sizeof q->blocks);
+    *below = !*below || own->older < *below ? own->older : 0;
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++)
         any = any || q->blocks[b].stub;
     return any;

@@ -177,7 +177,7 @@ static int settle_chunk(struct fiber *f, struct storage_server *s, struct chunk_
     if (r == 0 && stalled && own->older && !res->trims.n)
         r = ino_trim_apply(f, s, &key, res, &(struct ino_trim){0});
     if (r == 0 && stalled && !all->group.n_next && s->map->pgs[key.pg].epoch == all->group.epoch)
-        r = heal_and_wait(f, (struct heal){.s = s, .key = key, .mode = HEAL_ALL, .only_gives = true, .unsettled = true});
+        r = heal_chunk(f, &(struct heal){.s = s, .key = key, .mode = HEAL_ALL, .only_gives = true, .unsettled = true});
     return r;
 }
 

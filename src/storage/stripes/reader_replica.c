@@ -137,7 +137,7 @@ static int refresh_chunk(struct fiber *f, void *arg)
     finder_note(s, x->rd.ino, x->rd.index / SPAN_CHUNKS);
     if (!map_is_voter(groups_find(groups_of_map(s->map), x->item->key.pg), s->id.store) || joined_has_leftovers(s, x->item->key.pg))
         return -TC_E_NOT_VOTER;
-    r = heal_and_wait(f, (struct heal){.s = s, .key = x->item->key, .mode = HEAL_LOCAL, .unsettled = true});
+    r = heal_chunk(f, &(struct heal){.s = s, .key = x->item->key, .mode = HEAL_LOCAL, .unsettled = true});
     ino_check(f, s, &x->rd.ino, 1, &res);
     for (uint32_t i = 0; i < res.trims.n && res.states.p[0] == INO_ALIVE; i++) {
         const struct ino_trim *t = &res.trims.items[i];
