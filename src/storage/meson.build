@@ -3,6 +3,7 @@ storage_lib = static_library('tc_storage', files(
   'background/local_store.c',
   'background/peer_health.c',
   'background/turns.c',
+  'background/work_queue.c',
   'chunks/chunk_batch.c',
   'chunks/chunk_damage.c',
   'chunks/chunk_digests.c',

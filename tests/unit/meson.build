@@ -25,6 +25,7 @@ unit_tests = {
   'test-survival': [common_dep],
   'test-class-outlook': [meta_dep, admin_dep],
   'test-pace': [storage_dep],
+  'test-work-queue': [storage_dep, sim_dep],
   'test-rights': [common_dep],
   'test-direct-io': [storage_dep],
   'test-gradual-unlink': [common_dep],

@@ -28,6 +28,7 @@
 #include "storage/server/server_space.h"
 #include "storage/stripes/fragment_repair.h"
 
+#define TICK_NS (50 * NS_PER_MS)
 #define RETRY_NS (500 * NS_PER_MS)
 #define FULL_EVERY_NS (600 * NS_PER_S)
 #define QUICK_EVERY_NS (30 * NS_PER_S)
@@ -48,6 +49,30 @@ enum comparison { QUICK, FULL, AFTER_ABSENCE };
 static bool fills(enum group_work kind)
 {
     return kind == WORK_BACKFILL || kind == WORK_SHED;
+}
+
+static void recovery_run(struct recovery *r);
+
+static enum priority priority_of(const struct pg_state *p)
+{
+    if (p->want == WORK_BACKFILL)
+        return p->endangered ? PRIORITY_ENDANGERED : PRIORITY_FILL;
+    return p->want == WORK_SHED ? PRIORITY_SHED : p->want == WORK_DROP ? PRIORITY_DROP : PRIORITY_COMPARE;
+}
+
+/* This follows every change of what it looks at. */
+static void requeue(struct recovery *r, struct pg_state *p)
+{
+    if (p->want == WORK_NONE || p->want == WORK_DIGEST || p->running)
+        work_queue_remove(&r->queue, &p->place);
+    else
+        work_queue_put(&r->queue, &p->place, priority_of(p), p->retry_at, env_now(r->s->env));
+}
+
+void recovery_retry_at(struct recovery *r, uint64_t pg, uint64_t at)
+{
+    r->pgs[pg].retry_at = at;
+    requeue(r, &r->pgs[pg]);
 }
 
 static void want(struct recovery *r, uint64_t pg, enum group_work kind)
@@ -73,8 +98,7 @@ static void want(struct recovery *r, uint64_t pg, enum group_work kind)
     else if (p->want == WORK_DROP && kind != WORK_DROP)
         p->retry_at = 0;
     p->want = (uint8_t)kind;
-    if (kind != WORK_NONE)
-        r->scan_from = 0;
+    requeue(r, p);
     if (kind != WORK_COMPARE) { /* That continues the comparison which the digests began. */
         p->routine = 0;
         p->quick = false;
@@ -89,7 +113,7 @@ static void retry_without_quorum(struct recovery *r)
         struct pg_state *p = &r->pgs[i];
 
         if (p->no_quorum && p->want != WORK_DROP)
-            p->retry_at = MIN(p->retry_at, env_now(r->s->env) + RETRY_NS);
+            recovery_retry_at(r, i, MIN(p->retry_at, env_now(r->s->env) + RETRY_NS));
         p->no_quorum = false;
     }
     r->probe_at = 0;
@@ -112,8 +136,6 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum g
     p->running = false;
     if (current && (kind == WORK_DROP || kind == WORK_SHED))
         status = former_pass_end(r, pg, kind, status);
-    if (kind == WORK_DROP)
-        r->scan_from = MIN(r->scan_from, (unsigned)PRIORITY_OTHER); /* Another may be waiting for its place. */
     if (current && status == -TC_E_UNKNOWN_BLOCK)
         delay = backoff_fail(&p->stalls, while_stalled);
     else
@@ -149,6 +171,7 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum g
                   (unsigned long long)pg, tc_error_name(status));
     } /* else the new map has said what is wanted */
     p->again = false;
+    requeue(r, p);
     if (kind == WORK_SHED)
         joined_kick(s);
     if (status != -TC_E_NO_QUORUM) /* that can fail without any I/O, and a chain of thousands would hold up the event loop */
@@ -202,13 +225,6 @@ static int round_run(struct fiber *f, void *recovery)
 
 /* ---- all of them --------------------------------------------------------------------------------------------------------------- */
 
-static enum priority priority_of(const struct pg_state *p)
-{
-    if (p->want == WORK_BACKFILL)
-        return p->endangered ? PRIORITY_ENDANGERED : PRIORITY_FILL;
-    return p->want == WORK_SHED ? PRIORITY_SHED : PRIORITY_OTHER;
-}
-
 /* Of the groups to be filled from others: those with a voter that has not answered, and not been heard since. */
 static void look_for_endangered(struct recovery *r)
 {
@@ -226,6 +242,7 @@ static void look_for_endangered(struct recovery *r)
         r->pgs[i].endangered = false;
         for (unsigned v = 0; v < pg->n && fills(r->pgs[i].want); v++)
             r->pgs[i].endangered = peer_is_silent(s, pg->voters[v], SILENCE_UNTIL_HEARD) || r->pgs[i].endangered;
+        requeue(r, &r->pgs[i]);
     }
     r->look_cursor = i < r->n_pgs ? i : 0;
 }
@@ -235,47 +252,47 @@ bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum group_wor
     return kind == WORK_BACKFILL && node_space_stops_copy(r->s, &r->s->map->pgs[pg], in_flight);
 }
 
-/* A purge would delete the blocks of a write that is still on its way to the disk, without having judged them. */
-static bool awaits_writes(const struct recovery *r, enum group_work kind)
+static bool has_place_for(const struct recovery *r, enum priority priority)
 {
-    return (kind == WORK_DROP || kind == WORK_SHED) && r->s->overtaken_writes;
+    /* A purge would delete the blocks of a write that is still on its way to the disk, without having judged them. */
+    if ((priority == PRIORITY_DROP || priority == PRIORITY_SHED) && r->s->overtaken_writes)
+        return false;
+    return r->n_running < PGS_AT_ONCE + (priority == PRIORITY_SHED ? SHED_PLACES : 0) &&
+           (priority != PRIORITY_DROP || r->n_dropping < DROPS_AT_ONCE);
 }
 
-/* Starts the groups of this priority that are ready. Returns false if some may have to wait for a place. */
-static bool start_groups(struct recovery *r, enum priority priority)
+static void start_groups(struct recovery *r, enum priority priority)
 {
-    uint64_t now = env_now(r->s->env);
-    uint64_t wanted = priority == PRIORITY_SHED ? r->n_shed : priority == PRIORITY_OTHER ? r->n_want - r->n_digest : r->n_fill;
-    uint32_t places = PGS_AT_ONCE + (priority == PRIORITY_SHED ? SHED_PLACES : 0);
+    const struct work_budget budget = work_budget();
+    const uint64_t now = env_now(r->s->env);
+    struct queue_place *place;
 
-    for (uint32_t looked = 0; wanted && looked < r->n_pgs; looked++) {
-        uint32_t pg = r->cursor;
-        const struct pg_state *p = &r->pgs[pg];
+    while (has_place_for(r, priority) && work_left(&budget) && (place = work_queue_next_of(&r->queue, priority, now))) {
+        struct pg_state *p = container_of(place, struct pg_state, place);
+        const uint64_t pg = (uint64_t)(p - r->pgs);
 
-        if (r->n_running >= places)
-            return false;
-        if (looked % SCANNED_PER_UNIT == 0)
-            count_table_pass(SCANNED_PER_UNIT, 0);
-        r->cursor = pg + 1 < r->n_pgs ? pg + 1 : 0;
-        if (p->want != WORK_NONE && p->want != WORK_DIGEST && !p->running && now >= p->retry_at && priority_of(p) <= priority &&
-            !recovery_spares_space(r, pg, p->want, 0) && (p->want != WORK_DROP || r->n_dropping < DROPS_AT_ONCE) &&
-            !awaits_writes(r, p->want) && group_start(r, pg, p->want) < 0)
-            return false;
+        ASSERT(priority_of(p) == priority && p->retry_at <= now);
+        work_count(WORK_GROUPS, 1);
+        if (recovery_spares_space(r, pg, p->want, 0))
+            work_queue_put(&r->queue, place, priority, now + TICK_NS, now);
+        else if (group_start(r, pg, p->want) == 0)
+            requeue(r, p);
+        else
+            return;
     }
-    return true;
 }
 
-/* This runs after every group and every chunk, so it repeats a fruitless scan only after a tick or when there is new work. */
-void recovery_run(struct recovery *r)
+/* Starts whatever can start now. The next tick makes up for a fiber that cannot be had. */
+static void recovery_run(struct recovery *r)
 {
     struct storage_server *s = r->s;
 
     if (!s->map || !s->map->pgs || !s->registered)
         return;
     if (r->n_digest && !r->round)
-        (void)fiber_start(&s->fibers, round_run, r); /* The next tick makes up for a failure. */
-    for (unsigned priority = r->scan_from; priority < PRIORITIES && start_groups(r, priority); priority++)
-        r->scan_from = priority + 1;
+        (void)fiber_start(&s->fibers, round_run, r);
+    for (unsigned priority = 0; priority < PRIORITIES; priority++)
+        start_groups(r, priority);
 }
 
 /* A single replica takes part too: its listing finds the chunks that were corrupt before a restart, and has them repaired. */
@@ -325,7 +342,7 @@ static void watch_space(struct recovery *r)
     space_back = r->no_space_at && now >= r->no_space_at + SPACE_BACK_NS;
     for (uint32_t i = 0; i < r->n_pgs && (space_back || (tight && !r->tight)); i++) {
         if (r->pgs[i].want == WORK_DROP ? tight : space_back)
-            r->pgs[i].retry_at = 0;
+            recovery_retry_at(r, i, 0);
     }
     r->tight = tight;
     if (!space_back)
@@ -378,9 +395,8 @@ static void tick(struct env_timer *t)
     }
     look_for_endangered(r);
     holders_tick(r);
-    r->scan_from = 0;
     recovery_run(r);
-    env_timer_set(s->env, t, env_now(s->env) + 50 * NS_PER_MS);
+    env_timer_set(s->env, t, env_now(s->env) + TICK_NS);
 }
 
 /* What each PG is to this store under the map as it is now. */
@@ -539,7 +555,7 @@ int recovery_open(struct storage_server *s)
     r->timer.fn = tick;
     env_queue_init(s->env, &r->holders.queue, true);
     s->recovery = r;
-    env_timer_set(s->env, &r->timer, env_now(s->env) + 50 * NS_PER_MS);
+    env_timer_set(s->env, &r->timer, env_now(s->env) + TICK_NS);
     if (s->map) {
         recovery_map_changed(s);
         recovery_cut_off(s); /* it was away: who knows what it missed */
@@ -556,6 +572,7 @@ void recovery_close(struct storage_server *s)
     env_timer_cancel(s->env, &r->timer);
     ASSERT(!r->works); /* Their fibers have been abandoned. */
     holders_fini(&r->holders);
+    work_queue_fini(&r->queue);
     free(r->pgs);
     free(r);
     s->recovery = NULL;

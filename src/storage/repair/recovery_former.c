@@ -141,7 +141,7 @@ void recovery_set_draining(struct storage_server *s, bool draining)
 
     for (uint32_t i = 0; i < r->n_pgs && draining && !r->draining; i++) {
         if (r->pgs[i].want == WORK_DROP)
-            r->pgs[i].retry_at = 0;
+            recovery_retry_at(r, i, 0);
     }
     r->draining = draining;
 }

@@ -10,6 +10,7 @@
 
 #include "common/wire/classes.h"
 #include "storage/background/backoff.h"
+#include "storage/background/work_queue.h"
 #include "storage/chunks/chunk_fragments.h"
 #include "storage/repair/compare.h"
 #include "storage/repair/retire.h"
@@ -20,7 +21,7 @@
 enum group_work { WORK_NONE, WORK_DIGEST, WORK_COMPARE, WORK_BACKFILL, WORK_DROP, WORK_SHED };
 
 /* The order in which groups start. A node refuses a group's writes until it has shed, and may be needed for a quorum (PROTOCOL 6.9). */
-enum priority { PRIORITY_SHED, PRIORITY_ENDANGERED, PRIORITY_FILL, PRIORITY_OTHER, PRIORITIES };
+enum priority { PRIORITY_SHED, PRIORITY_ENDANGERED, PRIORITY_FILL, PRIORITY_DROP, PRIORITY_COMPARE, PRIORITIES };
 
 struct pg_work;
 
@@ -44,6 +45,7 @@ struct former_replica {
 struct pg_state {
     uint64_t ready; /* the epoch at which this new replica was complete */
     uint64_t retry_at;
+    struct queue_place place; /* in the queue while it wants work other than WORK_DIGEST, and is not running */
     uint64_t unsettled_at; /* when a quick comparison first left a difference to the next full one, or 0 */
     uint8_t want;    /* enum group_work */
     uint8_t routine; /* attempts left as a periodic comparison; 0 if there is a reason for the work */
@@ -80,11 +82,9 @@ struct holders {
 struct recovery {
     struct storage_server *s;
     struct pg_state *pgs;
-    /*
-     * The numbers of all groups and of those being worked on, and the positions of the round-robin scans for work to start and for complete
-     * replicas to report.
-     */
-    uint32_t n_pgs, n_running, cursor, ready_cursor;
+    struct work_queue queue;
+    uint32_t n_pgs, n_running; /* all groups, and those being worked on */
+    uint32_t ready_cursor;     /* of the round-robin scan for complete replicas to report */
     uint64_t n_want, n_due; /* groups to look at, and chunks known to be due */
     uint64_t n_digest;      /* of n_want: groups that wait for WORK_DIGEST */
     uint64_t n_shed;        /* of n_want: groups that wait for WORK_SHED */
@@ -106,7 +106,6 @@ struct recovery {
     bool tight;             /* Free space is below store_tight_below(). */
     uint64_t looked;        /* when endangered groups were last looked for */
     uint32_t look_cursor;   /* the group at which that search continues */
-    unsigned scan_from;     /* enum priority: no more urgent group was ready to start at the last scan */
     struct pg_work *works;
     struct holders holders;
     struct fiber *round; /* that compares digests, or NULL */
@@ -123,7 +122,7 @@ struct recovery {
 /* recovery.c */
 /* Whether that work must wait for free space, if @in_flight more bytes are still to arrive. */
 bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum group_work kind, uint64_t in_flight);
-void recovery_run(struct recovery *r); /* starts whatever can start now */
+void recovery_retry_at(struct recovery *r, uint64_t pg, uint64_t at);
 /* The group's work has ended and has been freed. */
 void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum group_work kind, int status);
 /* A quick comparison has left a difference in @pg, which may be a write that this node has missed. */

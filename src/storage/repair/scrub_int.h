@@ -9,6 +9,7 @@
 #pragma once
 
 #include "common/wire/losses.h"
+#include "storage/background/work_queue.h"
 #include "storage/server/server_int.h"
 
 struct patient;
@@ -45,8 +46,7 @@ struct scrub {
     struct env_queue journal_checks; /* A request must not wait for the check of the index. */
     struct patient *patients; /* hash */
     struct patient_file *files, *largest; /* a hash of the inodes that have patients, and the one that last had the most */
-    struct kv_node *waiting;  /* the patients without a running attempt, in the order in which they are due */
-    uint64_t turns;           /* how often one has been put there */
+    struct work_queue waiting; /* the patients without a running attempt */
     uint32_t n_healing, n_failed;
     bool reviewing_gaps; /* A round of file_gaps.c is running, or the pause after it. */
     uint32_t n_lost;     /* of the failed patients */

@@ -15,13 +15,11 @@
  * The table of patients is limited, and one sparse file in a gap can have thousands of lost chunks (PROTOCOL 4.15). When the table is full,
  * the file with the most patients therefore gives way to the others.
  */
-#include <endian.h>
 #include <utlist.h>
 
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
-#include "common/store/kv_tree.h"
 #include "common/wire/map_work.h"
 #include "storage/background/backoff.h"
 #include "storage/background/local_store.h"
@@ -56,7 +54,7 @@ struct patient {
     bool disturbed; /* More may have become corrupt since the leader was asked, so its answer proves nothing. */
     bool worsened;  /* More has become corrupt since the last heal began, which may not have asked the replicas about it. */
     struct backoff retries;
-    uint64_t place[2]; /* its key in c->waiting: when it is due, and its turn, both big-endian; all zero if it is not there */
+    struct queue_place place; /* in c->waiting */
     uint64_t accepted_until; /* The operator has accepted the surviving versions for an attempt that starts before this time. */
     struct {            /* What the leader said after the loss. It is void if more may have been lost since. */
         uint64_t epoch; /* No lost version has a higher one. 0: not known */
@@ -68,32 +66,12 @@ struct patient {
     struct heal heal;
 };
 
-static void unschedule(struct patient *p)
-{
-    p->c->waiting = kv_tree_del(p->c->waiting, slice_of(p->place, sizeof p->place));
-    memset(p->place, 0, sizeof p->place);
-}
+enum { PRIORITY_REQUESTED, PRIORITY_FOUND };
 
-static void schedule(struct patient *p, uint64_t at)
+static void schedule(struct patient *p, unsigned priority, uint64_t at)
 {
-    struct scrub *c = p->c;
-
     ASSERT(!p->busy);
-    unschedule(p);
-    p->place[0] = htobe64(at);
-    p->place[1] = htobe64(++c->turns);
-    c->waiting = kv_tree_put(c->waiting, slice_of(p->place, sizeof p->place), slice_of(&p, sizeof p));
-}
-
-static struct patient *first_waiting(const struct scrub *c)
-{
-    struct patient *p = NULL;
-    struct kv_tree_pos pos;
-
-    kv_tree_seek(&pos, c->waiting, slice_of(NULL, 0));
-    if (pos.depth > 0)
-        memcpy(&p, kv_tree_value(&pos).data, sizeof p);
-    return p;
+    work_queue_put(&p->c->waiting, &p->place, priority, at, env_now(p->c->s->env));
 }
 
 /* Adds @step to the totals that the patient counts in. */
@@ -132,7 +110,7 @@ static void patient_free(struct patient *p)
     ASSERT(c->n_healing >= p->busy && c->n_failed >= p->failed);
     c->n_healing -= p->busy;
     count_patient(p, -1);
-    unschedule(p);
+    work_queue_remove(&c->waiting, &p->place);
     if (c->losses.at == p)
         c->losses.at = p->hh.next;
     HASH_DEL(c->patients, p);
@@ -193,6 +171,7 @@ void patients_free(struct scrub *c)
 
     HASH_ITER(hh, c->patients, p, tmp)
         patient_free(p);
+    work_queue_fini(&c->waiting);
     free(TAKE(c->undecided));
 }
 
@@ -218,7 +197,7 @@ static void later(struct patient *p, bool failed)
                      (unsigned long long)p->key.ino, p->key.index);
     }
     rule.max_ms = MAX(RETRY_MAX_MS, c->n_failed * RETRY_SPACING_MS);
-    schedule(p, now + (failed ? backoff_fail(&p->retries, rule) : 0));
+    schedule(p, PRIORITY_FOUND, now + (failed ? backoff_fail(&p->retries, rule) : 0));
     env_timer_set(c->s->env, &c->timer, now);
 }
 
@@ -325,7 +304,7 @@ static int attempt(struct fiber *f, void *patient)
 
     ASSERT(!p->busy && bare <= n);
     p->busy = true;
-    unschedule(p);
+    work_queue_remove(&c->waiting, &p->place);
     c->n_healing++;
     if (!p->tried && n > bare)
         failed = heal(f, p, false, false, false) < 0; /* Otherwise the second step follows at once. */
@@ -368,15 +347,18 @@ uint64_t patients_run(struct scrub *c)
     struct storage_server *s = c->s;
     uint64_t now = env_now(s->env), next = checkpoint_failures(c, now);
     const struct work_budget budget = work_budget();
-    struct patient *p;
 
     if (!c->patients)
         return next;
     if (!s->map || !s->map->pgs || !s->registered)
         return now + RETRY_MS * NS_PER_MS;
-    while (c->n_healing < HEALS_MAX && (p = first_waiting(c))) {
-        if (now < be64toh(p->place[0]) || !work_left(&budget))
-            return MIN(next, MAX(now, be64toh(p->place[0])));
+    while (c->n_healing < HEALS_MAX) {
+        struct queue_place *place = work_queue_next(&c->waiting, now);
+        struct patient *p;
+
+        if (!place || !work_left(&budget))
+            return MIN(next, MAX(now, work_queue_due(&c->waiting)));
+        p = container_of(place, struct patient, place);
         work_count(WORK_ITEMS, 1);
         if (!is_ours(s, &p->key))
             patient_free(p); /* it goes, or is filled as a newcomer's */
@@ -409,8 +391,8 @@ static struct patient *admit(struct storage_server *s, const struct chunk_key *k
     p->heal.idle = p->heal.clean = false;
     if (!p->busy && !p->failed) {
         p->tried = false;
-        if (!p->place[1]) /* Otherwise it is due already, and keeps its turn. */
-            schedule(p, env_now(s->env));
+        if (!work_queue_has(&p->place)) /* Otherwise it is due already, and keeps its turn. */
+            schedule(p, PRIORITY_FOUND, 0);
         env_timer_set(s->env, &c->timer, env_now(s->env));
     }
     c->save_wanted = true;
@@ -486,7 +468,7 @@ void scrub_retry(struct storage_server *s, const struct chunk_key *key)
         return;
     p->retries = (struct backoff){0};
     if (!p->busy)
-        schedule(p, 0);
+        schedule(p, PRIORITY_REQUESTED, 0);
     env_timer_set(s->env, &p->c->timer, env_now(s->env));
 }
 

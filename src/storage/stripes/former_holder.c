@@ -11,6 +11,7 @@
 #include "storage/background/backoff.h"
 #include "storage/background/peer_health.h"
 #include "storage/background/turns.h"
+#include "storage/background/work_queue.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/promise.h"
 
@@ -27,6 +28,7 @@ struct tracked {
     uint64_t id, epoch, retry_at;
     uint32_t last_resorts; /* the number of its former fragments, if the last visit has left no others */
     struct backoff retries;
+    struct queue_place place; /* in the queue while it needs a visit */
     uint8_t position;
     bool moving;
     bool due;        /* There is reason to expect former fragments. */
@@ -40,7 +42,8 @@ struct former_holder {
     struct storage_server *s;
     struct env_timer timer;
     struct tracked *groups; /* all holder groups of the map, by ID; replaced with each map */
-    uint32_t n, cursor;
+    uint32_t n;
+    struct work_queue queue;
     uint64_t pause;       /* the present one by its epoch, or 0 */
     uint64_t handed_over; /* the last one in which nothing was owed any more */
     bool running;
@@ -369,35 +372,33 @@ static void visit_group(struct fiber *f, struct former_holder *h, struct tracked
 
 /* ---- All groups ---- */
 
-static bool needs_visit(const struct former_holder *h, const struct tracked *t)
+enum { PRIORITY_EXPECTED, PRIORITY_SEARCH };
+
+/* This follows every change of what it looks at. */
+static void requeue(struct former_holder *h, struct tracked *t)
 {
-    return h->pause ? t->owed : (t->due || t->unsearched) && !(t->moving && TC_RULE(MOVE_FIRST));
+    const bool needs_visit = h->pause ? t->owed : (t->due || t->unsearched) && !(t->moving && TC_RULE(MOVE_FIRST));
+
+    if (needs_visit)
+        work_queue_put(&h->queue, &t->place, t->due || t->owed ? PRIORITY_EXPECTED : PRIORITY_SEARCH, t->retry_at, env_now(h->s->env));
+    else
+        work_queue_remove(&h->queue, &t->place);
 }
 
-/* Returns the next group to visit, with mere searches last. If none is ready, it sets the timer for those that wait. */
+/* Takes the next group to visit from the queue. If none is ready, it sets the timer for those that wait. */
 static struct tracked *next_group(struct former_holder *h)
 {
-    struct tracked *search = NULL;
-    uint64_t wake = UINT64_MAX;
+    struct queue_place *place = work_queue_next(&h->queue, env_now(h->s->env));
+    const uint64_t due = work_queue_due(&h->queue);
 
-    count_table_pass(h->n, 0);
-    for (uint32_t i = 0; i < h->n; i++) {
-        struct tracked *t = &h->groups[h->cursor = (h->cursor + 1) % h->n];
-
-        if (!needs_visit(h, t))
-            continue;
-        if (t->retry_at > env_now(h->s->env))
-            wake = MIN(wake, t->retry_at);
-        else if (t->due || t->owed)
-            return t;
-        else
-            search = t;
-    }
-    if (!search && wake != UINT64_MAX)
-        env_timer_set(h->s->env, &h->timer, wake);
+    work_count(WORK_GROUPS, 1);
+    if (place)
+        work_queue_remove(&h->queue, place);
+    else if (due != UINT64_MAX)
+        env_timer_set(h->s->env, &h->timer, due);
     else if (h->pause)
         h->handed_over = h->pause;
-    return search;
+    return place ? container_of(place, struct tracked, place) : NULL;
 }
 
 static int visit_groups(struct fiber *f, void *arg)
@@ -405,8 +406,14 @@ static int visit_groups(struct fiber *f, void *arg)
     struct former_holder *h = arg;
 
     h->running = true;
-    for (struct tracked *t; fiber_yield(f) == 0 && (t = next_group(h));)
+    for (struct tracked *t; fiber_yield(f) == 0 && (t = next_group(h));) {
+        const uint64_t id = t->id;
+
         visit_group(f, h, t);
+        t = tracked_of(h, id);
+        if (t)
+            requeue(h, t);
+    }
     h->running = false;
     return 0;
 }
@@ -427,6 +434,7 @@ void former_holder_note(struct storage_server *s, uint64_t group)
     if (!t || t->due)
         return;
     t->due = true;
+    requeue(h, t);
     env_timer_set(s->env, &h->timer, env_now(s->env));
 }
 
@@ -482,15 +490,25 @@ void former_holder_map_changed(struct storage_server *s)
         return;
     groups = tc_calloc(groups_count((struct groups){.classes = c}) + 1, sizeof(*groups));
     FOR_EACH_HOLDER_GROUP(it, c) {
+        struct tracked *old;
+
         while (at < h->n && h->groups[at].id < it.id)
             at++;
-        groups[n++] = track(h, at < h->n && h->groups[at].id == it.id ? &h->groups[at] : NULL, &it, pause);
+        old = at < h->n && h->groups[at].id == it.id ? &h->groups[at] : NULL;
+        groups[n] = track(h, old, &it, pause);
+        if (old)
+            work_queue_relocate(&h->queue, &old->place, &groups[n].place);
+        n++;
     }
     count_table_pass(n, 1);
+    for (uint32_t i = 0; i < h->n; i++)
+        work_queue_remove(&h->queue, &h->groups[i].place);
     free(h->groups);
     h->groups = groups;
     h->n = n;
     h->pause = pause;
+    for (uint32_t i = 0; i < n; i++)
+        requeue(h, &groups[i]);
     env_timer_set(s->env, &h->timer, env_now(s->env));
 }
 
@@ -512,6 +530,7 @@ void former_holder_close(struct storage_server *s)
     struct former_holder *h = TAKE(s->stripes->former);
 
     env_timer_cancel(s->env, &h->timer);
+    work_queue_fini(&h->queue);
     free(h->groups);
     free(h);
 }

@@ -14,9 +14,10 @@
 #include "common/wire/map_work.h"
 #include "storage/background/backoff.h"
 #include "storage/background/peer_health.h"
+#include "storage/background/work_queue.h"
 #include "storage/repair/look.h"
 
-#define SCAN_EVERY_NS (200 * NS_PER_MS)
+#define REVIEW_EVERY_NS (200 * NS_PER_MS)
 #define SAVE_EVERY_NS (500 * NS_PER_MS)
 #define RETRY_SPACING_NS (200 * NS_PER_MS) /* for each unrepaired fragment, whose every attempt reads a whole stripe */
 
@@ -33,7 +34,7 @@ enum {
 static const struct backoff_rule retry_rule = {.first_ms = 250, .max_ms = 16000};
 
 /* Gaps come first, because other nodes wait for them. Groups that keep failing come last, so that they cannot starve the others. */
-enum urgency { URGENCY_GAP, URGENCY_ENDANGERED, URGENCY_MOVE, URGENCY_OTHER, URGENCIES };
+enum urgency { URGENCY_GAP, URGENCY_ENDANGERED, URGENCY_MOVE, URGENCY_OTHER };
 
 struct membership {
     uint64_t group, epoch;
@@ -42,8 +43,10 @@ struct membership {
     uint32_t damaged, unrepaired;  /* as in struct fragment_totals */
     struct salvaged_stripes *salvaged; /* among the damaged, or NULL; an outage does not disprove that, so this outlasts epochs */
     struct backoff retries;
+    struct queue_place place; /* in the queue while it needs work, and is not running */
     uint8_t position;
     bool in_c1, complete, running;
+    bool endangered; /* A member of the group that this node is joining does not answer. */
     bool uncounted; /* It may have more corrupt fragments or placeholders than `damaged`. */
     bool noted;     /* One of them has been reported since the last count began. */
 };
@@ -52,10 +55,9 @@ struct fragment_repair {
     struct storage_server *s;
     struct membership *groups; /* ascending; every map replaces the array */
     uint32_t n, workers;
-    uint32_t cursors[URGENCIES];
-    unsigned scan_from; /* enum urgency: nothing more urgent was due at the last scan */
-    bool idle;          /* No group needs work. */
-    uint64_t scan_at, save_at;
+    struct work_queue queue;
+    uint32_t review_cursor;
+    uint64_t review_at, save_at;
     struct fragment_totals totals; /* only `due`, `done`, `found` and `repaired` */
     struct durable file;
     struct buf *saving;
@@ -72,6 +74,32 @@ static struct membership *find(const struct fragment_repair *r, uint64_t group)
     const uint32_t at = r ? place_of(r, group) : 0;
 
     return r && at < r->n && r->groups[at].group == group ? &r->groups[at] : NULL;
+}
+
+static enum urgency urgency_of(const struct membership *m)
+{
+    if (m->retries.failures >= PERSISTENT)
+        return URGENCY_OTHER;
+    if (m->complete)
+        return m->noted || m->damaged ? URGENCY_ENDANGERED : URGENCY_OTHER;
+    if (m->in_c1)
+        return URGENCY_GAP;
+    return m->endangered ? URGENCY_ENDANGERED : URGENCY_MOVE;
+}
+
+/* This follows every change of what it looks at, unless the group is running. */
+static void requeue(struct fragment_repair *r, struct membership *m)
+{
+    if (!m->running && (m->uncounted || m->damaged || !m->complete))
+        work_queue_put(&r->queue, &m->place, urgency_of(m), m->retry_at, env_now(r->s->env));
+    else
+        work_queue_remove(&r->queue, &m->place);
+}
+
+/* Whether no group needs work. */
+static bool is_idle(const struct fragment_repair *r)
+{
+    return !r->workers && work_queue_due(&r->queue) == UINT64_MAX;
 }
 
 bool holder_has_gap(const struct storage_server *s, uint64_t group)
@@ -107,7 +135,7 @@ void fragment_repair_note(struct storage_server *s, uint64_t group)
     if (!m)
         return;
     m->uncounted = m->noted = true;
-    s->stripes->repair->idle = false;
+    requeue(s->stripes->repair, m);
 }
 
 bool fragment_is_salvaged(const struct storage_server *s, const struct fragment_key *key)
@@ -138,10 +166,11 @@ bool fragment_note_salvaged(struct storage_server *s, const struct fragment_key 
 struct fragment_totals fragment_repair_totals(const struct storage_server *s)
 {
     const struct fragment_repair *r = s->stripes->repair;
+    const uint32_t n = is_idle(r) ? 0 : r->n;
     struct fragment_totals t = r->totals;
 
-    count_table_pass(r->idle ? 0 : r->n, 0);
-    for (uint32_t i = 0; !r->idle && i < r->n; i++) {
+    count_table_pass(n, 0);
+    for (uint32_t i = 0; i < n; i++) {
         t.groups += !r->groups[i].complete;
         t.damaged += MAX(r->groups[i].damaged, (uint32_t)r->groups[i].noted);
         t.unrepaired += r->groups[i].unrepaired;
@@ -153,9 +182,10 @@ struct fragment_totals fragment_repair_totals(const struct storage_server *s)
 void holder_list_lagging(const struct storage_server *s, struct lagging *to)
 {
     const struct fragment_repair *r = s->stripes->repair;
+    const uint32_t n = is_idle(r) ? 0 : r->n;
 
-    count_table_pass(r->idle ? 0 : r->n, 0);
-    for (const struct membership *m = r->groups; !r->idle && m < r->groups + r->n && !to->overflow; m++) {
+    count_table_pass(n, 0);
+    for (const struct membership *m = r->groups; n && m < r->groups + n && !to->overflow; m++) {
         if ((m->in_c1 && !m->complete) || MAX(m->damaged, (uint32_t)m->noted) > (m->salvaged ? m->salvaged->n : 0))
             lagging_add(to, m->group);
     }
@@ -216,13 +246,15 @@ static int save(struct fiber *f, void *repair)
 
 static void groups_free(struct fragment_repair *r)
 {
-    for (uint32_t i = 0; i < r->n; i++)
+    for (uint32_t i = 0; i < r->n; i++) {
+        work_queue_remove(&r->queue, &r->groups[i].place);
         free(r->groups[i].salvaged);
+    }
     free(r->groups);
 }
 
-/* Returns what this node is to a group that has it in either set. The result takes over what the old entry owns. */
-static struct membership membership_in(struct fragment_repair *r, const struct group_iter *it)
+/* Sets @out to what this node is to a group that has it in either set. It takes over what the old entry owns. */
+static void membership_in(struct fragment_repair *r, const struct group_iter *it, struct membership *out)
 {
     const struct map_pg *g = it->group;
     struct membership *old = find(r, it->id);
@@ -249,7 +281,10 @@ static struct membership membership_in(struct fragment_repair *r, const struct g
         }
     }
     m.complete = m.complete || (m.in_c1 && ((orderly && !fragment_losses(r->s->cs)) || !TC_RULE(HOLDER_GAP)));
-    return m;
+    *out = m;
+    if (old && old->position == m.position)
+        work_queue_relocate(&r->queue, &old->place, &out->place);
+    requeue(r, out);
 }
 
 void fragment_repair_map_changed(struct storage_server *s)
@@ -264,7 +299,7 @@ void fragment_repair_map_changed(struct storage_server *s)
         if (!map_is_voter(it.group, s->id.store))
             continue;
         ASSERT(n < total);
-        groups[n] = membership_in(r, &it);
+        membership_in(r, &it, &groups[n]);
         r->unsaved = r->unsaved || n >= r->n || r->groups[n].group != it.id || r->groups[n].epoch != it.group->epoch;
         n++;
     }
@@ -272,8 +307,7 @@ void fragment_repair_map_changed(struct storage_server *s)
     groups_free(r);
     r->groups = groups;
     r->n = n;
-    r->idle = !n;
-    r->scan_from = 0;
+    r->review_at = 0;
 }
 
 /* ---- an attempt ---- */
@@ -380,6 +414,7 @@ static void attempt(struct fiber *f, struct fragment_repair *r, struct membershi
                                  .confirmed = m->confirmed};
     ASSERT(a.pass.g && a.pass.g->epoch == m->epoch);
     m->running = true;
+    requeue(r, m);
     if (!m->retries.failures)
         omit_silent(a.pass.g);
     completed = m->complete ? 0 : complete(&a);
@@ -397,14 +432,10 @@ static void attempt(struct fiber *f, struct fragment_repair *r, struct membershi
         m->retry_at = env_now(f->env) + backoff_fail(&m->retries, retry_rule);
         m->retry_at += spaced ? fragment_repair_totals(r->s).unrepaired * RETRY_SPACING_NS : 0;
     }
+    requeue(r, m);
 }
 
 /* ---- scheduling ---- */
-
-static bool needs_work(const struct membership *m)
-{
-    return m->running || m->uncounted || m->damaged || !m->complete;
-}
 
 static bool lacks_member(struct storage_server *s, uint64_t group)
 {
@@ -418,37 +449,32 @@ static bool lacks_member(struct storage_server *s, uint64_t group)
     return false;
 }
 
-static bool is_as_urgent(const struct fragment_repair *r, const struct membership *m, enum urgency urgency)
+/* Nothing reports that a member has become silent, so the groups that are still to be copied are looked at regularly. */
+static void review_endangered(struct fragment_repair *r)
 {
-    if (urgency == URGENCY_OTHER || m->retries.failures >= PERSISTENT)
-        return urgency == URGENCY_OTHER;
-    if (m->complete)
-        return urgency == URGENCY_ENDANGERED && (m->noted || m->damaged);
-    return m->in_c1 || urgency == URGENCY_MOVE || (urgency == URGENCY_ENDANGERED && lacks_member(r->s, m->group));
-}
-
-/* A fruitless scan is not repeated until the next tick allows it. */
-static struct membership *next_group(struct fragment_repair *r)
-{
+    const struct work_budget budget = work_budget();
     const uint64_t now = env_now(r->s->env);
 
-    for (; r->scan_from < URGENCIES && !r->idle; r->scan_from++) {
-        uint32_t *cursor = &r->cursors[r->scan_from];
+    if (is_idle(r) || (!r->review_cursor && now < r->review_at))
+        return;
+    r->review_at = now + REVIEW_EVERY_NS;
+    count_table_pass(r->n, 0);
+    for (; r->review_cursor < r->n && work_left(&budget); r->review_cursor++) {
+        struct membership *m = &r->groups[r->review_cursor];
 
-        r->idle = true;
-        for (uint32_t looked = 0; looked < r->n; looked++) {
-            struct membership *m = &r->groups[(*cursor)++ % r->n];
-
-            if (looked % SCANNED_PER_UNIT == 0)
-                count_table_pass(SCANNED_PER_UNIT, 0);
-            if (!needs_work(m))
-                continue;
-            r->idle = false;
-            if (!m->running && now >= m->retry_at && is_as_urgent(r, m, r->scan_from))
-                return m;
-        }
+        if (m->complete || m->in_c1)
+            continue;
+        m->endangered = lacks_member(r->s, m->group);
+        requeue(r, m);
     }
-    return NULL;
+    r->review_cursor = r->review_cursor < r->n ? r->review_cursor : 0;
+}
+
+static struct membership *next_group(const struct fragment_repair *r)
+{
+    struct queue_place *place = work_queue_next(&r->queue, env_now(r->s->env));
+
+    return place ? container_of(place, struct membership, place) : NULL;
 }
 
 static int worker(struct fiber *f, void *arg)
@@ -474,11 +500,8 @@ void fragment_repair_tick(struct storage_server *s)
         return;
     if (r->unsaved && !r->saving && now >= r->save_at)
         (void)fiber_start(&s->fibers, save, r); /* The next tick makes up for a failure, here and below. */
-    if (now >= r->scan_at) {
-        r->scan_at = now + SCAN_EVERY_NS;
-        r->scan_from = 0;
-    }
-    for (uint32_t i = r->workers; i < WORKERS_MAX && !r->idle && r->scan_from < URGENCIES && work_left(&budget); i++)
+    review_endangered(r);
+    for (uint32_t i = r->workers; i < WORKERS_MAX && next_group(r) && work_left(&budget); i++)
         (void)fiber_start(&s->fibers, worker, r);
 }
 
@@ -486,7 +509,7 @@ void fragment_repair_open(struct storage_server *s)
 {
     struct fragment_repair *r = tc_calloc(1, sizeof(*r));
 
-    *r = (struct fragment_repair){.s = s, .idle = true};
+    *r = (struct fragment_repair){.s = s};
     s->stripes->repair = r;
     durable_init(&r->file, s->vfs, s->dir, "holder");
     identity_guard(&r->file, s->id.store);
@@ -502,5 +525,6 @@ void fragment_repair_close(struct storage_server *s)
         return;
     durable_fini(&r->file);
     groups_free(r);
+    work_queue_fini(&r->queue);
     free(r);
 }
