@@ -263,19 +263,19 @@ static bool dir_move_back(struct run *x, struct place *p, const char *name)
     int from = p->parent ? walk_open_place(&x->walk, p->parent, &st) : -1;
     const bool found = from >= 0 && fstatat(from, p->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_ino == p->ino;
 
-    p->wanted = found && caller_may_move(x, from, p->name, &st) && !restore_limits_is_granted(run_nearest_live(x)) &&
+    p->notes->wanted = found && caller_may_move(x, from, p->name, &st) && !restore_limits_is_granted(run_nearest_live(x)) &&
                 (!privacy_is_lost(p->parent, privacy_nearest_place(x)) || privacy_close(x, p, from, &st)) &&
                 (!is_real(x) || renameat2(from, p->name, here(x, LIVE), name, RENAME_NOREPLACE) == 0);
-    if (p->wanted)
+    if (p->notes->wanted)
         settings_moved(x, from);
     else if (found)
         privacy_reopen(p, from, &st);
     close_fd(&from);
     x->unfinished = true;
     x->steps++;
-    if (!p->wanted)
+    if (!p->notes->wanted)
         return false;
-    scope_grows(x, p->parent->quota, true, true);
+    scope_grows(x, p->parent->notes->quota, true, true);
     run_changed(x, name, &x->r->moved);
     return true;
 }
@@ -330,7 +330,7 @@ static void dir_restore(struct run *x, const char *name, struct place *original,
         run_changed(x, name, &x->r->restored);
     }
     if (p) {
-        p->counted = p->counted || is_new;
+        p->notes->counted = p->notes->counted || is_new;
         dir_unlock(x, live, &is);
     }
     enter(x, name, saved, live, p, is_new && !was_known);
@@ -373,7 +373,7 @@ static bool is_wanted(const struct run *x, uint64_t ino)
 {
     const struct place *p = walk_find(&x->walk, ino);
 
-    return p && p->wanted;
+    return p && p->notes->wanted;
 }
 
 static void dir_delete(struct run *x, const char *name)
@@ -509,7 +509,7 @@ static void dir_attributes(struct run *x)
     struct stat was = {0}, is = {0};
     int r = fstat(from, &was) < 0 || (to >= 0 && fstat(to, &is) < 0) ? -errno : 0;
     bool mtime_would_change = !is_real(x) && (l->marks & ENTRIES_CHANGED);
-    const bool restricted = l->place && l->place->restricted;
+    const bool restricted = l->place && l->place->notes->restricted;
     struct restore_limits limits;
 
     if (privacy_holds_back(x)) {
@@ -518,7 +518,7 @@ static void dir_attributes(struct run *x)
     }
     r = r < 0 ? r : restore_limits_find(l->marks & CREATED ? -1 : to, "", was.st_mode, &limits);
     if (restricted)
-        limits.object.withheld = l->place->withheld;
+        limits.object.withheld = l->place->notes->withheld;
     if (r == 0)
         run_note_limits(x, NULL, &was, &limits);
     if (r == 0)
@@ -533,11 +533,11 @@ static void dir_attributes(struct run *x)
     (void)snprintf(what, sizeof(what), "cannot restore its attributes%s%s", *step ? ": " : "", step);
     if (r < 0)
         run_problem(x, NULL, what, r);
-    else if (l->place && !l->place->counted)
+    else if (l->place && !l->place->notes->counted)
         run_changed(x, NULL, &x->r->restored);
     if (l->place) {
-        l->place->counted = true;
-        l->place->restricted = false;
+        l->place->notes->counted = true;
+        l->place->notes->restricted = false;
     }
 }
 
@@ -595,7 +595,7 @@ static void survey(struct run *x, enum side s)
             continue;
         p = s == LIVE ? walk_note(&x->walk, st.st_ino, e.name) : walk_find(&x->walk, ino_count(st.st_ino));
         if (p && s == SAVED)
-            p->wanted = true;
+            p->notes->wanted = true;
         else if (p)
             privacy_survey(p, fd);
         if (st.st_nlink > 2) /* It has subdirectories. */
@@ -615,7 +615,7 @@ static void pass(struct run *x, enum pass_kind kind)
         r->restored = r->deleted = r->moved = 0;
         files_forget_plan(x);
         for (struct place *p = x->walk.places; p; p = p->hh.next)
-            p->counted = false;
+            p->notes->counted = false;
     }
     rollback_problems_clear(r);
     x->kind = kind;
@@ -655,7 +655,8 @@ static void change_all(struct run *x)
 void rollback_run(struct rollback *r)
 {
     struct run *x = &(struct run){.r = r, .matches.limit = SIZE_MAX,
-                                  .walk = {.top = {[SAVED] = r->saved, [LIVE] = r->live}, .pool.limit = SIZE_MAX}};
+                                  .walk = {.top = {[SAVED] = r->saved, [LIVE] = r->live}, .pool.limit = SIZE_MAX,
+                                           .notes_size = sizeof(struct place_notes)}};
 
     survey(x, LIVE);
     survey(x, SAVED);

@@ -216,7 +216,7 @@ static void matched(struct run *x, const char *name, const struct stat *was, uin
         return;
     m = pool_alloc(&x->matches, sizeof(*m));
     *m = (struct match){.saved = was->st_ino, .live = live, .is_new = is_new, .dir = walk_here(&x->walk)->place,
-                        .quota = walk_here(&x->walk)->quota};
+                        .quota = walk_here(&x->walk)->context};
     m->name = was->st_nlink > 1 ? pool_copy(&x->matches, name, strlen(name)) : NULL;
     HASH_ADD(by_saved, x->by_saved, saved, sizeof(m->saved), m);
     if (live)
@@ -409,7 +409,7 @@ static bool move_back(struct run *x, struct slot *s, struct tracked *t)
     t->restored = true;
     s->moved = st;
     s->is = &s->moved;
-    scope_grows(x, t->dir->quota, st.st_size > 0, true);
+    scope_grows(x, t->dir->notes->quota, st.st_size > 0, true);
     run_changed(x, s->name, &x->r->moved);
     if (same) {
         matched(x, s->name, s->was, t->ino, true);
@@ -576,7 +576,7 @@ static void wait_for_home(struct run *x, const char *name, const struct stat *is
 
 void file_restore(struct run *x, const char *name, const struct stat *was, const struct stat *is)
 {
-    const struct quota_scope *quota = walk_here(&x->walk)->quota;
+    const struct quota_scope *quota = walk_here(&x->walk)->context;
     struct tracked *t = tracked_find(x, ino_count(was->st_ino));
     struct slot s = {.name = name, .was = was, .is = is};
     struct match *m = match_find(x, was->st_ino);

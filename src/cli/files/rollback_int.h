@@ -9,11 +9,22 @@
  */
 #pragma once
 
+#include "cli/files/dir_access.h"
 #include "cli/files/protection.h"
 #include "cli/files/rollback.h"
 #include "cli/files/tree_walk.h"
 #include "cli/files/version_copy.h"
 #include "cli/mount/mount_request.h"
+
+/* What a rollback knows about a live directory. */
+struct place_notes {
+    bool wanted;  /* The snapshot contains this very directory, possibly under another path. */
+    bool counted; /* It was reported as changed. */
+    struct dir_access access; /* whom it admitted when the rollback began; all zero if that has created it */
+    bool restricted;   /* It has lost permissions until it gets those of the snapshot ... */
+    uint32_t withheld; /* ... and had not had these, which it must not gain. */
+    struct quota_scope *quota;
+};
 
 /* The bits of walk_level.marks, which describe a directory that is being visited. */
 enum {

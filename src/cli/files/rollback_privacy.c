@@ -17,12 +17,12 @@ void privacy_survey(struct place *p, int fd)
 {
     char path[FD_PATH_MAX];
 
-    p->access = dir_access_of(fd_path(fd, path));
+    p->notes->access = dir_access_of(fd_path(fd, path));
 }
 
 static bool is_private(const struct place *p)
 {
-    return p->access.mode && !dir_access_is_open(&p->access);
+    return p->notes->access.mode && !dir_access_is_open(&p->notes->access);
 }
 
 const struct place *privacy_nearest_place(const struct run *x)
@@ -40,7 +40,7 @@ bool privacy_is_lost(const struct place *from, const struct place *to)
     for (; from; from = from->parent) {
         const struct place *guard = is_private(from) ? to : NULL;
 
-        while (guard && guard != from && (!is_private(guard) || dir_access_exceeds(&from->access, &guard->access)))
+        while (guard && guard != from && (!is_private(guard) || dir_access_exceeds(&from->notes->access, &guard->notes->access)))
             guard = guard->parent;
         if (is_private(from) && (!guard || guard == from))
             return !guard;
@@ -92,8 +92,8 @@ static int restrict_current(struct run *x, const char *saved, const char *live)
         return 0;
     if (!access_change(live, &is, narrow.mode, narrow.uid))
         return -errno;
-    l->place->withheld = limits.object.withheld;
-    l->place->restricted = true;
+    l->place->notes->withheld = limits.object.withheld;
+    l->place->notes->restricted = true;
     return 0;
 }
 
@@ -103,7 +103,7 @@ bool privacy_enter(struct run *x)
     char saved[FD_PATH_MAX], live[FD_PATH_MAX];
     int r;
 
-    if (!l->has[SAVED] || l->fd[LIVE] < 0 || (l->marks & CREATED) || l->place->restricted)
+    if (!l->has[SAVED] || l->fd[LIVE] < 0 || (l->marks & CREATED) || l->place->notes->restricted)
         return true;
     r = restrict_current(x, fd_path(l->fd[SAVED], saved), fd_path(l->fd[LIVE], live));
     if (r == 0 || (!is_closed_top(x) && !dir_is_more_open(saved, live)))
@@ -130,11 +130,11 @@ bool privacy_close(const struct run *x, struct place *p, int parent, const struc
 {
     if (!may_restrict(st))
         return false;
-    p->counted = true; /* The move counts as its change. */
+    p->notes->counted = true; /* The move counts as its change. */
     if (!is_real(x))
         return true;
-    p->restricted = true;
-    p->access = (struct dir_access){.mode = S_IFDIR | S_IRWXU, .uid = geteuid()};
+    p->notes->restricted = true;
+    p->notes->access = (struct dir_access){.mode = S_IFDIR | S_IRWXU, .uid = geteuid()};
     return access_set(p, parent, st->st_mode & ~OTHERS, geteuid());
 }
 
@@ -142,11 +142,11 @@ void privacy_reopen(struct place *p, int parent, const struct stat *st)
 {
     char at[FD_PATH_MAX], *path;
 
-    if (!p->restricted || !access_set(p, parent, st->st_mode, st->st_uid))
+    if (!p->notes->restricted || !access_set(p, parent, st->st_mode, st->st_uid))
         return;
     path = tc_asprintf("%s/%s", fd_path(parent, at), p->name);
-    p->restricted = p->counted = false;
-    p->access = dir_access_of(path);
+    p->notes->restricted = p->notes->counted = false;
+    p->notes->access = dir_access_of(path);
     free(path);
 }
 
@@ -171,9 +171,9 @@ void privacy_limit_top(struct run *x, struct stat *was, struct restore_limits *l
     bool keeps_owner_out;
 
     if (!is_closed_top(x) ||
-        (x->r->restored + x->r->moved <= l->place->counted && !dir_admits_more(&l->place->access, fd_path(l->fd[SAVED], saved))))
+        (x->r->restored + x->r->moved <= l->place->notes->counted && !dir_admits_more(&l->place->notes->access, fd_path(l->fd[SAVED], saved))))
         return;
-    keeps_owner_out = was->st_uid != l->place->access.uid && was->st_uid != geteuid() && geteuid() == 0;
+    keeps_owner_out = was->st_uid != l->place->notes->access.uid && was->st_uid != geteuid() && geteuid() == 0;
     if (!keeps_owner_out && !(was->st_mode & OTHERS))
         return;
     what = tc_asprintf("admits only %s, because a directory above it was more private in the snapshot; it had the owner %u and the mode "

@@ -276,7 +276,7 @@ static void scope_push(struct run *x, const struct usage_item *item, const struc
         q->ino = item->ino;
         HASH_ADD(hh, x->quotas, ino, sizeof(q->ino), q);
     }
-    if (scope_within(l->quota, q)) /* Concurrent renames must not make the chain circular. */
+    if (scope_within(l->context, q)) /* Concurrent renames must not make the chain circular. */
         return;
     q->path = run_path(x, NULL);
     q->is_above = item->up > 0;
@@ -284,8 +284,8 @@ static void scope_push(struct run *x, const struct usage_item *item, const struc
                                .outside = item->bytes - MIN(item->bytes, below->bytes)};
     q->entries = (struct amount){.limit = quota_limit_at(now, item->hard_files, item->soft_files, item->files_since),
                                  .outside = entries - MIN(entries, below->files + below->dirs)};
-    q->parent = l->quota;
-    l->quota = q;
+    q->parent = l->context;
+    l->context = q;
 }
 
 /* Adds the quota of the current directory and, at the top, those above it. A quota that cannot be read is noticed when it refuses. */
@@ -303,7 +303,7 @@ static void scopes_enter(struct run *x)
 
 void scope_count(struct run *x, uint64_t bytes)
 {
-    for (struct quota_scope *q = walk_here(&x->walk)->quota; q; q = q->parent) {
+    for (struct quota_scope *q = walk_here(&x->walk)->context; q; q = q->parent) {
         q->bytes.planned += MIN(bytes, UINT64_MAX / 2 - q->bytes.planned);
         q->entries.planned++;
     }
@@ -311,7 +311,7 @@ void scope_count(struct run *x, uint64_t bytes)
 
 void scope_grows(struct run *x, const struct quota_scope *from, bool bytes, bool entries)
 {
-    for (struct quota_scope *q = walk_here(&x->walk)->quota; q && !scope_within(from, q); q = q->parent) {
+    for (struct quota_scope *q = walk_here(&x->walk)->context; q && !scope_within(from, q); q = q->parent) {
         q->bytes.grows = q->bytes.grows || bytes;
         q->entries.grows = q->entries.grows || entries;
     }
@@ -350,10 +350,10 @@ static void count_change(struct run *x)
 {
     struct place *p = walk_here(&x->walk)->place;
 
-    if (p && !p->counted)
+    if (p && !p->notes->counted)
         run_changed(x, NULL, &x->r->restored);
     if (p)
-        p->counted = true;
+        p->notes->counted = true;
 }
 
 static bool is_coded(int dir)
@@ -399,7 +399,7 @@ void settings_enter(struct run *x, bool is_new)
     bool is_top = x->walk.depth == 1, applies = false;
     struct comparison c;
 
-    l->quota = is_top ? NULL : l[-1].quota;
+    l->context = is_top ? NULL : l[-1].context;
     if (l->has[SAVED] && !is_top)
         scope_count(x, 0);
     if (l->has[SAVED] && compare(x, is_new, &c)) {
@@ -422,7 +422,7 @@ void settings_enter(struct run *x, bool is_new)
     if (is_top || applies)
         scopes_enter(x);
     if (l->place)
-        l->place->quota = l->quota;
+        l->place->notes->quota = l->context;
 }
 
 static int schedule_restore(struct run *x, const struct schedule *then, const struct stat *is)

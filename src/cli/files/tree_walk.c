@@ -83,6 +83,7 @@ struct place *walk_note(struct tree_walk *w, uint64_t ino, const char *name)
     if (!p) {
         p = pool_alloc(&w->pool, sizeof(*p));
         p->ino = ino;
+        p->notes = w->notes_size ? pool_alloc(&w->pool, w->notes_size) : NULL;
         HASH_ADD(hh, w->places, ino, sizeof(p->ino), p);
     }
     if (!p->name || strcmp(p->name, name) != 0)

@@ -12,7 +12,6 @@
 #include <sys/stat.h>
 #include <uthash.h>
 
-#include "cli/files/dir_access.h"
 #include "cli/helpers.h"
 
 /* The two trees: the one in the snapshot, and the live one. */
@@ -23,12 +22,7 @@ struct place {
     uint64_t ino;
     struct place *parent; /* NULL at the top */
     const char *name;
-    bool wanted;  /* The snapshot contains this very directory, possibly under another path. */
-    bool counted; /* It was reported as changed. */
-    struct dir_access access; /* whom it admitted when the rollback began; all zero if that has created it */
-    bool restricted;   /* It has lost permissions until it gets those of the snapshot ... */
-    uint32_t withheld; /* ... and had not had these, which it must not gain. */
-    struct quota_scope *quota; /* for the caller */
+    struct place_notes *notes; /* zeroed memory of `notes_size` bytes; the caller defines the type */
     UT_hash_handle hh;
 };
 
@@ -42,7 +36,7 @@ struct walk_level {
     struct listing names[SIDES];
     size_t next[SIDES];        /* the index of the name that walk_next() returns */
     unsigned marks;            /* for the caller */
-    struct quota_scope *quota; /* for the caller */
+    void *context;             /* for the caller */
 };
 
 struct tree_walk {
@@ -50,6 +44,7 @@ struct tree_walk {
     struct walk_level *levels;
     size_t depth, capacity;
     struct place *places;
+    size_t notes_size;
     struct wire_arena pool; /* holds the places until walk_fini(), and may be used by the caller; its limit must be SIZE_MAX */
 };
 
