@@ -8,9 +8,9 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include "cli/helpers.h"
 #include "common/base/text.h"
 #include "common/config/cli.h"
+#include "common/host/helpers.h"
 
 #define FIRST_MS 500
 #define EVERY_MS 200

@@ -42,11 +42,7 @@ common_sources = files(
   'config/failure.c',
   'config/reachability.c',
   'config/supervisor.c',
-  'env/atomic_file.c',
-  'env/block_device.c',
   'env/chunk_pool.c',
-  'env/takeover_memory.c',
-  'env/mountinfo.c',
   'env/resolver.c',
   'env/os_env.c',
   'env/os_flow.c',
@@ -69,6 +65,12 @@ common_sources = files(
   'fiber/call.c',
   'fiber/fiber.c',
   'fiber/link.c',
+  'host/atomic_file.c',
+  'host/block_device.c',
+  'host/helpers.c',
+  'host/mountinfo.c',
+  'host/takeover_memory.c',
+  'host/tree_walk.c',
   'store/aside.c',
   'store/space_reserve.c',
   'store/dump_file.c',
@@ -92,7 +94,7 @@ common_sources = files(
   'wire/wire_decode.c',
   'wire/wire_print.c',
 )
-common_sources += client_only ? files('store/kv_no_rocks.c') : files('env/subprocess.c', 'store/kv_rocks.c', 'store/kv_rocks_source.c',
+common_sources += client_only ? files('store/kv_no_rocks.c') : files('host/subprocess.c', 'store/kv_rocks.c', 'store/kv_rocks_source.c',
   'store/kv_rocks_files.c', 'store/kv_tombstones.c')
 
 # The installed programs link build_lib, which names the commit. Test programs fall back to the definitions in common_lib, which

@@ -9,7 +9,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "common/env/mountinfo.h"
+#include "common/host/mountinfo.h"
 #include "fuse/control.h"
 
 static _Atomic bool *was_fenced; /* shared with the children */

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "common/base/base.h"
-#include "common/env/mountinfo.h"
+#include "common/host/mountinfo.h"
 
 struct target {
     int parent;           /* an open directory */

@@ -14,7 +14,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "common/env/mountinfo.h"
+#include "common/host/mountinfo.h"
 #include "fuse/credentials.h"
 #include "fuse/proc.h"
 

@@ -12,7 +12,7 @@
 
 #include "client/mapped_stores.h"
 #include "client/unsaved.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "fuse/caller.h"
 #include "fuse/last_page.h"
 #include "fuse/pinned_pages.h"

@@ -26,7 +26,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
-#include "common/env/mountinfo.h"
+#include "common/host/mountinfo.h"
 #include "fuse/control.h"
 #include "fuse/held_mount.h"
 #include "fuse/upgrade_check.h"

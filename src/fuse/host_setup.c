@@ -14,8 +14,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/env/takeover_memory.h"
-#include "common/env/mountinfo.h"
+#include "common/host/takeover_memory.h"
+#include "common/host/mountinfo.h"
 
 #ifndef PR_SET_IO_FLUSHER
 #define PR_SET_IO_FLUSHER 57

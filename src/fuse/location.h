@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/env/mountinfo.h"
+#include "common/host/mountinfo.h"
 #include "fuse/fuse_internal.h"
 
 /* Sets m->dev and m->mount_id, from the takeover state or else from the mount at m->mountpoint. */

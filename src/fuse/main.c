@@ -26,7 +26,7 @@
 #include "common/base/build.h"
 #include "common/base/log.h"
 #include "common/config/cli.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "common/wire/clients.h"
 #include "fuse/accounting.h"
 #include "fuse/bulk_reply.h"

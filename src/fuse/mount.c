@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "fuse/accounting.h"
 #include "fuse/bulk_reply.h"
 #include "fuse/guarded_ops.h"

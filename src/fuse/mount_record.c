@@ -4,7 +4,7 @@
 
 #include "common/auth/own_key.h"
 #include "common/base/log.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 
 int mount_key_open(struct tc_mount *m)
 {

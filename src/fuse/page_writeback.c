@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
-#include "common/env/page_cache.h"
+#include "common/host/page_cache.h"
 #include "fuse/location.h"
 #include "fuse/mount_record.h"
 #include "fuse/notify_gate.h"

@@ -9,7 +9,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "fuse/accounting.h"
 #include "fuse/bulk_reply.h"
 #include "fuse/direct_reply.h"

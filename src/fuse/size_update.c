@@ -37,7 +37,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "fuse/location.h"
 #include "fuse/notify_gate.h"
 #include "fuse/requests.h"

@@ -26,8 +26,8 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
-#include "common/env/takeover_memory.h"
-#include "common/env/mountinfo.h"
+#include "common/host/takeover_memory.h"
+#include "common/host/mountinfo.h"
 #include "fuse/control.h"
 #include "fuse/held_mount.h"
 

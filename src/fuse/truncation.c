@@ -8,7 +8,7 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 
 #define POLL_NS (5 * NS_PER_MS)
 

@@ -21,7 +21,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "fuse/fuse_internal.h"
 #include "fuse/supervise.h"
 

@@ -9,7 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/env/subprocess.h"
+#include "common/host/subprocess.h"
 
 static size_t discard(char *data TC_UNUSED, size_t size, size_t n, void *arg TC_UNUSED)
 {

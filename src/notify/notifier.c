@@ -8,7 +8,7 @@
 
 #include "admin/report.h"
 #include "common/base/json_any.h"
-#include "common/env/atomic_file.h"
+#include "common/host/atomic_file.h"
 #include "notify/deliver.h"
 
 #define ASK_MS 2000u

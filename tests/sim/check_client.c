@@ -9,7 +9,7 @@
 #include "client/takeover/takeover_internal.h"
 #include "client/takeover/session_resume_internal.h"
 #include "client/writeback/writeback.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 
 /* Each check returns the text of the first condition that does not hold, or NULL. */
 #define REQUIRE(condition)     \

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "client/inodes/inodes.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "common/store/space_reserve.h"
 #include "common/base/log.h"
 #include "sim/actor.h"

@@ -4,7 +4,7 @@
  * returned, and must not get a write lease in that time. Then it is mounted again.
  */
 #include "client/inodes/inodes.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "sim/excuses.h"
 #include "sim/nemesis_int.h"
 

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "meta/quota/quota.h"
 #include "sim/scene.h"
 #include "unit/seed-offset.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "meta/fsm/fsm.h"
 #include "meta/replica/replica.h"
 #include "sim/damage.h"

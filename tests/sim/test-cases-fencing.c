@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "meta/fsm/fsm.h"
 #include "sim/lost_data.h"
 #include "sim/nemesis.h"

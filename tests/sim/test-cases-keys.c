@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "common/wire/map.h"
 #include "common/wire/schema.h"
 #include "sim/keyring.h"

@@ -14,7 +14,7 @@
 #include "client/inodes/inodes.h"
 #include "client/link/link_internal.h"
 #include "client/writeback/writeback.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "meta/events/events.h"
 #include "sim/scene.h"
 

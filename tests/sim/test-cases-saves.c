@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "meta/fsm/fsm.h"
 #include "sim/everyday.h"
 

@@ -9,7 +9,7 @@
 #include "client/unsaved.h"
 #include "client/unsaved.h"
 #include "client/writeback/writeback_internal.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "sim/scene.h"
 
 static struct {

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "client/writeback/writeback.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "common/wire/schema.h"
 #include "meta/fsm/fsm.h"
 #include "sim/scene.h"

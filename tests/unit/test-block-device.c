@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "common/base/base.h"
-#include "common/env/block_device.h"
+#include "common/host/block_device.h"
 
 static const char layout[] =
     "set -e; mkdir by-name\n"

@@ -19,9 +19,9 @@
 
 #include "common/base/log.h"
 #include "common/config/config_updater.h"
-#include "common/env/atomic_file.h"
 #include "common/env/os_env.h"
 #include "common/env/vfs_tree.h"
+#include "common/host/atomic_file.h"
 
 static const char conf[] = CONFIG_MANAGED_MARK
                            " init.\n[cluster]\nname = office\n\n[meta.1]\nendpoint = tcp://10.0.0.1:7101\ndata = /d/meta-1\n"

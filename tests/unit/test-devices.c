@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/env/block_device.h"
+#include "common/host/block_device.h"
 #include "common/status/disk_monitor.h"
 
 static const char layout[] =

@@ -3,7 +3,7 @@
  * Tests the shared memory that holds a client's takeover state. A successor must find the records that its predecessor left, in order, an
  * unknown format must be refused, and freed pages must return to the kernel.
  */
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 
 #include <check.h>
 #include <errno.h>

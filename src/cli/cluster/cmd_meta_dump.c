@@ -11,7 +11,7 @@
 
 #include "cli/tercet.h"
 #include "common/auth/own_key.h"
-#include "common/env/atomic_file.h"
+#include "common/host/atomic_file.h"
 #include "common/store/dump_file.h"
 
 #define PIECE_MS 10000

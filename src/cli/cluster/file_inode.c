@@ -17,9 +17,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cli/helpers.h"
 #include "cli/mount/mount_cluster.h"
 #include "cli/mount/mount_path.h"
+#include "common/host/helpers.h"
 #include "fuse/control.h"
 
 #define MOUNT_WAIT_S 10

@@ -8,7 +8,7 @@
 #include <uthash.h>
 
 #include "cli/cluster/recover.h"
-#include "cli/helpers.h"
+#include "common/host/helpers.h"
 #include "namespace/version_id.h"
 
 #define ATTEMPTS 3

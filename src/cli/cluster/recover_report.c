@@ -15,7 +15,7 @@
 
 #include "cli/cluster/recover.h"
 #include "common/config/daemon.h"
-#include "common/env/atomic_file.h"
+#include "common/host/atomic_file.h"
 
 void recover_add_holders(json_t *report, struct holder_losses holders)
 {

@@ -14,8 +14,8 @@
 
 #include "admin/scrub.h"
 #include "cli/cluster/path_walk.h"
-#include "cli/helpers.h"
 #include "cli/progress.h"
+#include "common/host/helpers.h"
 #include "common/wire/damage.h"
 
 #define AT_ONCE 16U /* chunks of one request */

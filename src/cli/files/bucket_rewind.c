@@ -17,9 +17,9 @@
 #include "cli/files/bucket.h"
 #include "cli/files/restore_limits.h"
 #include "cli/files/trash.h"
-#include "cli/files/tree_walk.h"
 #include "cli/files/version_copy.h"
 #include "cli/progress.h"
+#include "common/host/tree_walk.h"
 #include "namespace/versions.h"
 
 #define NOT_A_VERSION "existed then but was no version, and has since been changed, renamed or restored; see tercet versions"

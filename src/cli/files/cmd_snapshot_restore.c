@@ -15,9 +15,9 @@
 #include "cli/files/cmd_snapshot.h"
 #include "cli/files/dir_access.h"
 #include "cli/files/rollback.h"
-#include "cli/helpers.h"
 #include "cli/mount/mount_path.h"
 #include "cli/mount/mount_request.h"
+#include "common/host/helpers.h"
 #include "fuse/control.h"
 
 struct restore {

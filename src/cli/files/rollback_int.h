@@ -12,9 +12,9 @@
 #include "cli/files/dir_access.h"
 #include "cli/files/protection.h"
 #include "cli/files/rollback.h"
-#include "cli/files/tree_walk.h"
 #include "cli/files/version_copy.h"
 #include "cli/mount/mount_request.h"
+#include "common/host/tree_walk.h"
 
 /* What a rollback knows about a live directory. */
 struct place_notes {

@@ -11,8 +11,8 @@
 #include <sys/stat.h>
 
 #include "cli/files/restore_limits.h"
-#include "cli/helpers.h"
 #include "cli/tercet.h"
+#include "common/host/helpers.h"
 
 /* Returns an unused temporary name in the directory @dir. The caller frees it. */
 char *version_temp(int dir);

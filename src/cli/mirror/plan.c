@@ -4,7 +4,7 @@
 
 #include <fcntl.h>
 
-#include "cli/files/tree_walk.h"
+#include "common/host/tree_walk.h"
 
 #define PREFETCH_MIN 8u
 

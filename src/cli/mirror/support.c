@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/env/atomic_file.h"
+#include "common/host/atomic_file.h"
 
 static char message[2048];
 static enum failure failure;

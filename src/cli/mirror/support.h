@@ -9,8 +9,8 @@
 
 #include <jansson.h>
 
-#include "cli/helpers.h"
 #include "common/config/cli.h"
+#include "common/host/helpers.h"
 
 /* Records a message and its code unless there is one already, and returns -1. */
 int mirror_fail_as(enum failure code, const char *fmt, ...) TC_PRINTF(2, 3);

@@ -21,7 +21,7 @@
 #include "common/auth/cpu_aes.h"
 #include "common/auth/own_key.h"
 #include "common/config/daemon.h"
-#include "common/env/mountinfo.h"
+#include "common/host/mountinfo.h"
 #include "fuse/control.h"
 
 #define FSTAB "/etc/fstab"

@@ -20,7 +20,7 @@
 #include "cli/mount/mount_daemon.h"
 #include "cli/mount/mount_table.h"
 #include "cli/tercet.h"
-#include "common/env/mountinfo.h"
+#include "common/host/mountinfo.h"
 #include "fuse/control.h"
 
 #define UNMOUNT_NS (2 * NS_PER_S) /* for this step, whatever the one before took */

@@ -15,7 +15,7 @@
 
 #include "common/auth/keyfile.h"
 #include "common/config/config.h"
-#include "common/env/mountinfo.h"
+#include "common/host/mountinfo.h"
 #include "fuse/control.h"
 
 #define PATIENCE_S 3

@@ -6,8 +6,8 @@
  */
 #pragma once
 
-#include "cli/helpers.h"
-#include "common/env/mountinfo.h"
+#include "common/host/helpers.h"
+#include "common/host/mountinfo.h"
 
 struct mount_daemon {
     int pidfd;  /* -1 if the process was not found, for example because it is in another PID namespace */

@@ -11,7 +11,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include "common/env/mountinfo.h"
+#include "common/host/mountinfo.h"
 #include "common/wire/schema.h"
 #include "fuse/control.h"
 

@@ -5,9 +5,9 @@
  */
 #pragma once
 
-#include "cli/helpers.h"
 #include "cli/mount/mount_path.h"
 #include "cli/tercet.h"
+#include "common/host/helpers.h"
 #include "common/wire/schedule.h"
 #include "fuse/control.h"
 

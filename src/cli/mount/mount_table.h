@@ -9,7 +9,7 @@
 #pragma once
 
 #include "common/config/cli.h"
-#include "common/env/mountinfo.h"
+#include "common/host/mountinfo.h"
 
 /* Reads the first @size - 1 bytes of /proc/@pid/@file as a string, and returns its length. */
 size_t proc_read(const char *pid, const char *file, char *buf, size_t size);

@@ -14,7 +14,7 @@
 #include "cli/mount/mount_daemon.h"
 #include "cli/mount/mount_table.h"
 #include "common/base/build.h"
-#include "common/env/mountinfo.h"
+#include "common/host/mountinfo.h"
 #include "fuse/control.h"
 
 #define WAIT_NS (60 * NS_PER_S)

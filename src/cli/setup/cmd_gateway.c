@@ -22,7 +22,7 @@
 #include "cli/tercet.h"
 #include "cli/terminal.h"
 #include "common/base/input.h"
-#include "common/env/atomic_file.h"
+#include "common/host/atomic_file.h"
 #include "gateway/auth/session.h"
 
 #define GATEWAY_GROUP "tercet-gateway" /* the group that the gateway's systemd unit runs as */

@@ -17,7 +17,7 @@
 #include "common/auth/keyfile.h"
 #include "common/base/input.h"
 #include "common/config/config_text.h"
-#include "common/env/atomic_file.h"
+#include "common/host/atomic_file.h"
 
 #define BACKUPS_MAX 10000
 #define UNCHANGED "; nothing was changed"

@@ -15,7 +15,7 @@
 
 #include "admin/class_needs.h"
 #include "cli/setup/join.h"
-#include "common/env/block_device.h"
+#include "common/host/block_device.h"
 #include "common/store/space_reserve.h"
 #include "storage/server/disk_info.h"
 

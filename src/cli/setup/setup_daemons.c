@@ -21,9 +21,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "cli/helpers.h"
 #include "cli/setup/setup.h"
 #include "common/config/daemon.h"
+#include "common/host/helpers.h"
 
 #define START_S 120 /* generous, because a daemon may first have to replay a long log */
 #define STOP_S 15

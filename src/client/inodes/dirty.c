@@ -13,7 +13,7 @@
 #include "client/inodes/inodes.h"
 
 #include "common/base/test_rules.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 
 /* What is allocated beside the data of a flight, roughly. */
 #define FLIGHT_COST 1536

@@ -2,7 +2,7 @@
 /* Implements discards.h. */
 #include "client/inodes/discards.h"
 
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 
 #define DISCARDS_MAX 4096u /* Each sync of the whole mount visits all entries. */
 #define NO_FILE 0          /* The files beyond that limit, and the disowned ones, share this entry, which never ends. */

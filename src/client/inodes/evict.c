@@ -16,7 +16,7 @@
  */
 #include "client/writeback/writeback.h"
 
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 
 /* What is allocated beside struct inode, roughly. */
 #define INODE_COST (sizeof(struct inode) + 32)

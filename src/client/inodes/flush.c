@@ -13,7 +13,7 @@
 
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 
 static void age_tick(struct env_timer *t);
 

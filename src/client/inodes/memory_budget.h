@@ -2,7 +2,7 @@
 /*
  * How a client divides its memory limit (docs/internals/FUSE.md 9). After 32 MiB for code and stacks, each share is a fixed percentage of
  * the rest, in a few cases with bounds. The shares do not adapt, because memory that one cache frees rarely serves another: the heap is
- * fragmented, and the takeover state (common/env/takeover_memory.h) is a mapping of its own.
+ * fragmented, and the takeover state (common/host/takeover_memory.h) is a mapping of its own.
  *
  * memory_budget.c also implements tc_send_window() of client.h, which divides `sending` among the storage nodes.
  */

@@ -14,7 +14,7 @@
 #include "client/writeback/writeback.h"
 
 #include "common/base/log.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 
 #define SHUTDOWN_POLL_NS (5 * NS_PER_MS)
 

@@ -19,7 +19,7 @@
 #include <stdatomic.h>
 
 #include "common/base/log.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 
 void takeover_save_errors(const struct tc_file *f)
 {

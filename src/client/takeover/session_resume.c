@@ -7,7 +7,7 @@
 
 #include "client/link/link_internal.h"
 #include "common/base/log.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "namespace/ops.h"
 
 /* No inode has this number, so committing it changes nothing, and the reply cannot be mistaken for another. */

@@ -23,7 +23,7 @@
 #include "client/takeover/session_resume_internal.h"
 #include "client/writeback/writeback.h"
 #include "common/base/log.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 
 void tc_on_behalf(struct tc_client *c, uint64_t request)
 {

@@ -23,7 +23,7 @@
 #include "client/writeback/delegation_turns.h"
 
 #include "common/base/test_rules.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 #include "namespace/ops.h"
 
 #include <sys/stat.h>

@@ -21,7 +21,7 @@
 #include <sys/stat.h>
 
 #include "common/base/log.h"
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 
 #define CREDIT_UNKNOWN UINT64_MAX /* The delegation has a credit, and is about to end. */
 

@@ -15,8 +15,8 @@
 #include "common/base/input.h"
 #include "common/config/config_value.h"
 #include "common/config/daemon.h"
-#include "common/env/atomic_file.h"
 #include "common/env/resolver.h"
+#include "common/host/atomic_file.h"
 
 #define FILE_MAX (1 << 20)
 

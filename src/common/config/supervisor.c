@@ -10,7 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/env/subprocess.h"
+#include "common/host/subprocess.h"
 
 #define CHECK_NS (2 * NS_PER_S)
 #define RETRY_CHECKS 5 /* A program that has failed is started again after so many checks, and is trusted again after as many more. */

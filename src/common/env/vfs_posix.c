@@ -22,10 +22,10 @@
 
 #include <xxhash.h>
 
-#include "common/env/block_device.h"
-#include "common/env/page_cache.h"
 #include "common/env/vfs.h"
 #include "common/env/vfs_fd.h"
+#include "common/host/block_device.h"
+#include "common/host/page_cache.h"
 
 #define PWRITEV_BATCH 64 /* iovecs per system call */
 #define CACHED_PAGES_MAX 512

@@ -10,8 +10,8 @@
 
 #include "common/base/json_any.h"
 #include "common/config/config_text.h"
-#include "common/env/mountinfo.h"
-#include "common/env/subprocess.h"
+#include "common/host/mountinfo.h"
+#include "common/host/subprocess.h"
 
 #define CHECK_NS (60 * NS_PER_S)
 #define ASK_EVERY_CHECKS 60u

@@ -8,8 +8,8 @@
  */
 #pragma once
 
-#include "common/env/block_device.h"
 #include "common/env/env.h"
+#include "common/host/block_device.h"
 #include "common/wire/classes.h"
 #include "common/wire/devices.h"
 

@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <uthash.h>
 
-#include "cli/helpers.h"
+#include "common/host/helpers.h"
 
 /* The two trees: the one in the snapshot, and the live one. */
 enum side { SAVED, LIVE, SIDES };

@@ -9,7 +9,7 @@
  * has not been needed for a while. Slots are not aligned to pages, whose size depends on the kernel, so only pages that lie wholly inside a
  * run of free slots are returned. New pages for small slots are requested in batches, which saves page faults.
  */
-#include "common/env/takeover_memory.h"
+#include "common/host/takeover_memory.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
 /* Finds the physical disks or the array below a block device, by walking the stack of partitions and volumes in sysfs. */
 #pragma once
 
-#include "common/env/mountinfo.h"
+#include "common/host/mountinfo.h"
 
 /*
  * @device is the sysfs directory of a block device. Returns that of the lowest single device that holds all of its data: the whole disk

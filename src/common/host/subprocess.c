@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements subprocess.h with posix_spawn(), which is safe in a process with threads and does not copy its memory. */
-#include "common/env/subprocess.h"
+#include "common/host/subprocess.h"
 
 #include <errno.h>
 #include <fcntl.h>

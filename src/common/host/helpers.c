@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Small helpers for the commands that work on files (see helpers.h). None of them prints anything. */
-#include "cli/helpers.h"
+#include "common/host/helpers.h"
 
 #include <dirent.h>
 #include <fcntl.h>

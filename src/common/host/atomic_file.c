@@ -3,7 +3,7 @@
  * Implements atomic_file.h. A writer holds a lock on its temporary file, and only the holder of that lock renames or deletes the file. One
  * that can be locked has therefore been abandoned.
  */
-#include "common/env/atomic_file.h"
+#include "common/host/atomic_file.h"
 
 #include <errno.h>
 #include <fcntl.h>

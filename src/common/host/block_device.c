@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements block_device.h by following partitions to their disks, and stacked devices through their `slaves` directories. */
-#include "common/env/block_device.h"
+#include "common/host/block_device.h"
 
 #include <fcntl.h>
 #include <glob.h>

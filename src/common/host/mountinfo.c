@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements mountinfo.h. Lines that cannot be parsed are skipped. */
-#include "common/env/mountinfo.h"
+#include "common/host/mountinfo.h"
 
 #include <fcntl.h>
 #include <stdlib.h>

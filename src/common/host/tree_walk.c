@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Walks a directory in a snapshot and its live counterpart side by side, for snapshot rollback (see tree_walk.h). */
-#include "cli/files/tree_walk.h"
+#include "common/host/tree_walk.h"
 
 #include <errno.h>
 #include <fcntl.h>
