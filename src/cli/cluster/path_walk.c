@@ -121,11 +121,11 @@ static bool visit_entry(struct path_walk *w, int dir, const char *name, const ch
     return m.error || m.known;
 }
 
-/* Takes the descriptor @fd, or an error in its place. */
-static void enter_dir(struct path_walk *w, struct tree_walk *t, const char *name, int fd, uint64_t ino)
+/* Enters the subdirectory @name if @top is -1, and otherwise the directory @top, whose path is @name. */
+static void enter_dir(struct path_walk *w, struct tree_walk *t, const char *name, int top)
 {
     char *path = walk_path(t, name);
-    const int r = fd < 0 ? fd : walk_enter(t, name, -1, fd, walk_note(t, ino, name));
+    const int r = top < 0 ? walk_descend(t, name) : walk_begin(t, openat(top, ".", O_PATH | O_DIRECTORY | O_CLOEXEC), name);
 
     if (r < 0) {
         fail_with(w, path, -r);
@@ -133,7 +133,7 @@ static void enter_dir(struct path_walk *w, struct tree_walk *t, const char *name
         return;
     }
     w->dirs = array_grow(w->dirs, w->n_dirs, sizeof(*w->dirs));
-    w->dirs[w->n_dirs++] = (struct live_dir){ino, path};
+    w->dirs[w->n_dirs++] = (struct live_dir){walk_here(t)->live_ino, path};
 }
 
 /* The leader lists a deleted file in the trash only once the mount has sent the deletion (PROTOCOL 11). */
@@ -153,21 +153,18 @@ static void flush_dir(struct path_walk *w, const struct tree_walk *t)
 
 static void walk_tree(struct path_walk *w, int top, const char *top_path)
 {
-    struct tree_walk t = {.top = {-1, top}, .pool.limit = SIZE_MAX};
+    struct tree_walk t = {0};
     bool responds = true;
     struct walk_entry e;
-    struct stat st = {0};
-    int fd = walk_open(top, ".", &st);
 
-    for (enter_dir(w, &t, top_path, fd, st.st_ino); t.depth;) {
+    for (enter_dir(w, &t, top_path, top); t.depth;) {
         if (!responds || !walk_next(&t, &e)) {
             if (responds && !w->no_history)
                 flush_dir(w, &t);
             if (walk_leave(&t) < 0)
                 fail_on(w, top_path, FAIL_AGAIN, "the rest of the tree, because a directory was moved during the check");
         } else if (e.is_dir) {
-            fd = walk_open(walk_here(&t)->fd[LIVE], e.name, &st);
-            enter_dir(w, &t, e.name, fd, st.st_ino);
+            enter_dir(w, &t, e.name, -1);
         } else {
             char *path = walk_path(&t, e.name);
 

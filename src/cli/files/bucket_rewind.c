@@ -308,11 +308,9 @@ static void dir_leave(struct rewind *w)
     free(prefix);
 }
 
-/* It takes @fd, which is a descriptor or -errno. */
-static void dir_enter(struct rewind *w, const char *name, const char *key, int fd, uint64_t ino)
+/* @r is the result of entering the directory @key. */
+static void dir_entered(struct rewind *w, const char *key, int r)
 {
-    const int r = fd < 0 ? fd : walk_enter(&w->walk, name, -1, fd, walk_note(&w->walk, ino, name));
-
     errno = -r;
     if (r < 0 && r != -ENOENT && r != -ENOTDIR)
         failed(w, key, "cannot list the directory", 1);
@@ -321,11 +319,10 @@ static void dir_enter(struct rewind *w, const char *name, const char *key, int f
 static void tree_visit(struct rewind *w)
 {
     struct stat st = {0};
-    int top = walk_open(w->tree->top, *w->tree->prefix ? w->tree->prefix : ".", &st);
+    const int top = walk_open(w->tree->top, *w->tree->prefix ? w->tree->prefix : ".", &st);
     struct walk_entry e;
 
-    w->walk.top[LIVE] = top;
-    dir_enter(w, ".", w->tree->prefix, top < 0 ? top : dup(top), st.st_ino);
+    dir_entered(w, w->tree->prefix, top < 0 ? top : walk_begin(&w->walk, top, "."));
     while (w->walk.depth) {
         const int dir = walk_here(&w->walk)->fd[LIVE];
         char *key;
@@ -335,17 +332,12 @@ static void tree_visit(struct rewind *w)
             continue;
         }
         key = key_here(w, e.name);
-        if (e.is_dir) {
-            const int fd = walk_open(dir, e.name, &st);
-
-            dir_enter(w, e.name, key, fd, st.st_ino);
-        } else {
+        if (e.is_dir)
+            dir_entered(w, key, walk_descend(&w->walk, e.name));
+        else
             file_visit(w, dir, e.name, key);
-        }
         free(key);
     }
-    if (top >= 0)
-        (void)close(top);
 }
 
 /* ---- restoring ---- */
@@ -437,7 +429,7 @@ static int rewind_run(struct rewind *w, const char *path)
 
 int bucket_rewind(const struct cli *cli, struct bucket_tree *tree, const char *path, uint64_t when, bool dry_run, bool json)
 {
-    struct rewind w = {.cli = cli, .tree = tree, .when = when, .dry_run = dry_run, .walk = {.top = {-1, -1}, .pool.limit = SIZE_MAX},
+    struct rewind w = {.cli = cli, .tree = tree, .when = when, .dry_run = dry_run, .walk.pool.limit = SIZE_MAX,
                        .problems = json ? json_array() : NULL, .changes = json ? json_array() : NULL};
     const int status = geteuid() == 0 ? rewind_run(&w, path)
                                       : cli_fail(cli, FAIL_PERMISSION, "%s: only root can restore a whole versioned tree; you can "

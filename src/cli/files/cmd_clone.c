@@ -10,7 +10,6 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <fts.h>
 #include <inttypes.h>
 #include <libgen.h>
 #include <limits.h>
@@ -25,6 +24,7 @@
 #include "cli/files/protection.h"
 #include "cli/files/version_copy.h"
 #include "cli/progress.h"
+#include "common/host/tree_walk.h"
 
 struct clone {
     struct cli *cli;
@@ -77,18 +77,17 @@ static int tree_failed(struct clone *c, int r)
 }
 
 /* The path of the directory with the inode number @ino at or below @top, or NULL. The caller frees it. */
-static char *dir_path_of(char *top, uint64_t ino)
+static char *dir_path_of(const char *top, uint64_t ino)
 {
-    FTS *walk = fts_open((char *[]){top, NULL}, FTS_PHYSICAL | FTS_NOCHDIR | FTS_XDEV, NULL);
-    const FTSENT *e;
-    char *path = NULL;
+    struct tree_walk w = {0};
+    enum walk_step step = walk_begin(&w, open(top, O_PATH | O_DIRECTORY | O_CLOEXEC), top) == 0 ? WALK_ENTERED : WALK_END;
+    struct walk_entry e;
+    char *path;
 
-    while (walk && !path && (e = fts_read(walk))) {
-        if (e->fts_info == FTS_D && ino_count(e->fts_statp->st_ino) == ino)
-            path = tc_strdup(e->fts_path);
-    }
-    if (walk)
-        (void)fts_close(walk);
+    while (step != WALK_END && (step != WALK_ENTERED || ino_count(walk_here(&w)->live_ino) != ino))
+        step = walk_step(&w, &e);
+    path = step == WALK_END ? NULL : walk_path(&w, NULL);
+    walk_fini(&w);
     return path;
 }
 

@@ -2,11 +2,11 @@
 /* tercet lock: write-once directories, the retention and legal hold of files, and the policy for compliance mode (PROTOCOL 21). */
 #include <errno.h>
 #include <fcntl.h>
-#include <fts.h>
 #include <stdio.h>
 #include <sys/stat.h>
 
 #include "cli/files/protection.h"
+#include "common/host/tree_walk.h"
 
 static struct {
     const char *keep, *until, *idle, *max;
@@ -76,10 +76,10 @@ struct job {
     json_t *items;            /* NULL without --json */
 };
 
-static int apply(const struct job *job, const FTSENT *e)
+/* Applies the command to @name in @dir, which the user knows as @path. Only an operand may be a symbolic link. */
+static int apply(const struct job *job, int dir, const char *name, const char *path, bool is_dir)
 {
-    const char *path = e->fts_path;
-    int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC | (e->fts_level ? O_NOFOLLOW : 0)), r;
+    int fd = openat(dir, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC | (dir == AT_FDCWD ? 0 : O_NOFOLLOW)), r;
     struct retention_res res;
 
     if (fd < 0)
@@ -94,46 +94,54 @@ static int apply(const struct job *job, const FTSENT *e)
     if (r != 0)
         return refused(job->cli, path, r);
     if (job->items) {
-        json_array_append_new(job->items, describe(path, e->fts_info == FTS_D, &res));
+        json_array_append_new(job->items, describe(path, is_dir, &res));
         return 0;
     }
     printf("%s: ", cli_quote(path));
-    (e->fts_info == FTS_D ? print_directory : print_file)(&res);
+    (is_dir ? print_directory : print_file)(&res);
     return 0;
 }
 
-static int visit(const struct job *job, FTS *walk, FTSENT *e)
+/* Visits the regular files below the directory @top, on the same mount. */
+static int visit_below(const struct job *job, const char *top)
 {
-    bool wants_dir = job->req.op == RETENTION_WRITE_ONCE;
+    const bool wants_files = job->req.op != RETENTION_WRITE_ONCE;
+    struct tree_walk w = {0};
+    struct walk_entry e;
+    int status = walk_begin(&w, open(top, O_PATH | O_DIRECTORY | O_CLOEXEC), top);
 
-    if (e->fts_info == FTS_DNR || e->fts_info == FTS_ERR || e->fts_info == FTS_NS)
-        return cli_fail_on(job->cli, e->fts_path, e->fts_errno);
-    if (e->fts_info == FTS_F && !wants_dir)
-        return apply(job, e);
-    if (e->fts_info == FTS_DP || e->fts_level > 0)
-        return 0;
-    if (e->fts_info != FTS_D)
-        return cli_fail(job->cli, FAIL_REFUSED, "%s is not a %s", cli_quote(e->fts_path), wants_dir ? "directory" : "regular file");
-    if (!given.recursive)
-        (void)fts_set(walk, e, FTS_SKIP);
-    if (wants_dir || !job->req.op)
-        return apply(job, e);
-    return given.recursive ? 0 : cli_fail(job->cli, FAIL_REFUSED, "%s is a directory; add --recursive", cli_quote(e->fts_path));
+    status = status < 0 ? cli_fail_on(job->cli, top, -status) : 0;
+    for (enum walk_step step; (step = walk_step(&w, &e)) != WALK_END;) {
+        char *path = e.name ? walk_path(&w, e.name) : tc_strdup(top);
+
+        ASSERT(e.name || step == WALK_FAILED);
+        if (step == WALK_FAILED && e.error != -EXDEV)
+            status |= cli_fail_on(job->cli, path, -e.error);
+        else if (step == WALK_FILE && e.is_regular && wants_files)
+            status |= apply(job, walk_here(&w)->fd[LIVE], e.name, path, false);
+        free(path);
+    }
+    walk_fini(&w);
+    return status;
 }
 
-static int visit_all(const struct job *job, char *path)
+static int visit_all(const struct job *job, const char *path)
 {
-    FTS *walk = fts_open((char *[]){path, NULL}, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR | FTS_XDEV, NULL);
+    const bool wants_dir = job->req.op == RETENTION_WRITE_ONCE;
+    struct stat st;
     int status = 0;
 
-    if (!walk)
+    if (stat(path, &st) < 0 && (errno != ENOENT || lstat(path, &st) < 0))
         return cli_fail_on(job->cli, path, errno);
-    for (FTSENT *e; (e = fts_read(walk));)
-        status |= visit(job, walk, e);
-    if (errno)
-        status = cli_fail_on(job->cli, path, errno);
-    (void)fts_close(walk);
-    return status;
+    if (S_ISREG(st.st_mode) && !wants_dir)
+        return apply(job, AT_FDCWD, path, path, false);
+    if (!S_ISDIR(st.st_mode))
+        return cli_fail(job->cli, FAIL_REFUSED, "%s is not a %s", cli_quote(path), wants_dir ? "directory" : "regular file");
+    if (wants_dir || !job->req.op)
+        status = apply(job, AT_FDCWD, path, path, true);
+    else if (!given.recursive)
+        status = cli_fail(job->cli, FAIL_REFUSED, "%s is a directory; add --recursive", cli_quote(path));
+    return given.recursive ? status | visit_below(job, path) : status;
 }
 
 /* Leaves @out alone if the option was not given. */

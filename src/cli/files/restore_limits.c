@@ -4,13 +4,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <limits.h>
 #include <string.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
 #include "cli/files/version_copy.h"
+#include "common/host/tree_walk.h"
 #include "namespace/acl.h"
 
 static char buffer[2][XATTR_SIZE_MAX];
@@ -259,12 +259,29 @@ bool restore_limits_is_granted(int dir)
     return destination_load(dir) < 0 || destination.is_granted;
 }
 
-static int is_withheld(const char *path, const struct stat *st, int type, struct FTW *at TC_UNUSED)
+static bool is_withheld(const char *path)
 {
     uint64_t missed = 0;
 
-    return type == FTW_F && S_ISREG(st->st_mode) && !has_public_read(path) &&
-           (grant_within(0, withheld_until(path)) || (find_missed_grant(path, &missed) == 0 && missed));
+    return !has_public_read(path) && (grant_within(0, withheld_until(path)) || (find_missed_grant(path, &missed) == 0 && missed));
+}
+
+static bool holds_withheld(const char *top)
+{
+    struct tree_walk w = {0};
+    bool more = walk_begin(&w, open(top, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC), top) == 0, found = false;
+
+    while (more && !found) {
+        struct walk_entry e;
+        const enum walk_step step = walk_step(&w, &e);
+        char *path = step == WALK_FILE && e.is_regular ? tc_asprintf("/proc/self/fd/%d/%s", walk_here(&w)->fd[LIVE], e.name) : NULL;
+
+        more = step != WALK_END;
+        found = path && is_withheld(path);
+        free(path);
+    }
+    walk_fini(&w);
+    return found;
 }
 
 bool restore_limits_find_withheld(int dir, const char *name)
@@ -275,7 +292,7 @@ bool restore_limits_find_withheld(int dir, const char *name)
     char *in = tc_asprintf("%.*s", (int)(found && S_ISDIR(st.st_mode) ? strlen(path) : (size_t)(strrchr(path, '/') - path)), path);
 
     found = found && ancestry_load(&destination, in, note_grants) == 0 && destination.n_grants &&
-            nftw(path, is_withheld, 16, FTW_PHYS | FTW_MOUNT) == 1;
+            (S_ISDIR(st.st_mode) ? holds_withheld(path) : S_ISREG(st.st_mode) && is_withheld(path));
     free(in);
     free(path);
     return found;

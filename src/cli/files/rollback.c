@@ -475,7 +475,7 @@ static const char *why_dir_stays(struct run *x, const char *name)
 }
 
 /* The walk has just left the directory @name, and deleted what it could there. */
-static void dir_emptied(struct run *x, const char *name, uint64_t ino, unsigned marks)
+static void dir_emptied(struct run *x, const char *name, uint64_t ino, uint64_t marks)
 {
     const char *why;
     int r;

@@ -133,7 +133,7 @@ bool privacy_holds_back(const struct run *x);
  */
 void privacy_limit_top(struct run *x, struct stat *was, struct restore_limits *limits);
 /* Whether something that is not as in the snapshot, and may be private, remains in or below a directory with these @marks. */
-bool privacy_holds_present(const struct run *x, unsigned marks);
+bool privacy_holds_present(const struct run *x, uint64_t marks);
 
 /* ---- rollback_protection.c ---- */
 

@@ -150,7 +150,7 @@ void privacy_reopen(struct place *p, int parent, const struct stat *st)
     free(path);
 }
 
-bool privacy_holds_present(const struct run *x, unsigned marks)
+bool privacy_holds_present(const struct run *x, uint64_t marks)
 {
     return (marks & HOLDS_PRESENT) || (is_real(x) && (marks & HOLDS_WANTED));
 }

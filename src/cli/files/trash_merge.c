@@ -26,6 +26,7 @@
 #include "cli/files/trash.h"
 #include "cli/progress.h"
 #include "common/base/json_any.h"
+#include "common/host/tree_walk.h"
 #include "namespace/trash_rule.h"
 
 #define RUN_NS (60 * NS_PER_S) /* Deletions that are further apart do not belong together. */
@@ -139,7 +140,6 @@ static bool is_writable(int fd, const char *name)
 static void enter(struct merge *above, const char *name, const char *path, bool fresh, const struct trash_entry *sources, size_t n)
 {
     struct merge m = {.t = above->t, .report = above->report, .path = path, .fresh = fresh};
-    struct stat here, there;
 
     m.fd = openat(above->fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (m.fd < 0 && errno == EACCES && n == 0 && (fresh ? m.report->newest : !is_writable(above->fd, name))) {
@@ -147,7 +147,7 @@ static void enter(struct merge *above, const char *name, const char *path, bool 
     } else if (m.fd < 0) {
         failed(&m, "", "some of its deleted files may not have been restored", 1);
     } else {
-        if (fstat(above->fd, &here) == 0 && fstat(m.fd, &there) == 0 && here.st_dev != there.st_dev)
+        if (check_same_mount(above->fd, m.fd) == -EXDEV)
             m.report->left += n; /* another filesystem is mounted there */
         else
             merge_dir(&m, sources, n);

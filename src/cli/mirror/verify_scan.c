@@ -2,7 +2,6 @@
 /* Walks a tree in sorted order and computes digests of each entry's extended attributes and content (see verify_scan.h). */
 #include "cli/mirror/verify_scan.h"
 
-#include <dirent.h>
 #include <endian.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -12,17 +11,13 @@
 #include <uthash.h>
 #include <xxhash.h>
 
+#include "common/host/tree_walk.h"
 #include "namespace/xattr_cache.h"
 
 #define DIGEST_BYTES 32u
+#define QUOTED_PATH_MAX ((size_t)1023)
 #define PIECE 4096u
 #define READ_BYTES (1u << 20)
-
-struct level {
-    struct dirent **entries;
-    int n, next;
-    uint64_t path_hash, ino;
-};
 
 struct first_link {
     uint64_t ino, path_hash;
@@ -30,11 +25,10 @@ struct first_link {
 };
 
 struct scan {
-    int top, dir; /* Only the current directory is open, and ".." leads back. */
+    int top, dir;          /* the latter has the current entry */
+    struct tree_walk walk; /* The marks of a directory are the hash of its path. */
     uint32_t without;
     bool is_source, started;
-    struct level *levels;
-    uint32_t depth;
     const char *name; /* of the current entry */
     struct stat st;
     uint64_t path_hash, dev;
@@ -57,75 +51,47 @@ struct scan *scan_new(int top, uint32_t without, bool is_source)
     return s;
 }
 
-static void level_pop(struct scan *s)
-{
-    struct level *l = &s->levels[--s->depth];
-
-    for (int i = 0; i < l->n; i++)
-        free(l->entries[i]);
-    free(l->entries);
-}
-
-static void dir_replace(struct scan *s, int dir)
-{
-    if (s->dir != s->top)
-        close_fd(&s->dir);
-    s->dir = dir;
-}
-
 void scan_free(struct scan *s)
 {
     HASH_CLEAR(hh, s->links);
     wire_arena_fini(&s->pool);
-    while (s->depth)
-        level_pop(s);
-    dir_replace(s, s->top);
-    free(s->levels);
+    walk_fini(&s->walk);
     free(s);
 }
 
 /* The path of the entry that was returned last. */
 static const char *quoted_path(const struct scan *s)
 {
-    char path[1024] = ".";
-    int error = errno;
+    const int error = errno;
+    char *path = walk_path(&s->walk, s->name);
     const char *quoted;
 
-    for (uint32_t i = 0; i < s->depth && s->levels[i].next > 0; i++)
-        (void)snprintf(path + strlen(path), sizeof(path) - strlen(path), "/%s", s->levels[i].entries[s->levels[i].next - 1]->d_name);
+    path[MIN(strlen(path), QUOTED_PATH_MAX)] = '\0';
     quoted = cli_quote(path);
+    free(path);
     errno = error;
     return quoted;
 }
 
 /* ---- moving through the tree ---- */
 
-static int is_real_entry(const struct dirent *e)
-{
-    return strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0;
-}
-
-static int by_bytes(const struct dirent **a, const struct dirent **b)
-{
-    return strcmp((*a)->d_name, (*b)->d_name);
-}
-
 static int descend(struct scan *s)
 {
-    struct level l = {.path_hash = s->path_hash, .ino = s->st.st_ino};
-    int dir = openat(s->dir, s->name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    const int r = s->walk.depth ? walk_descend(&s->walk, s->name)
+                                : walk_begin(&s->walk, openat(s->top, ".", O_PATH | O_DIRECTORY | O_CLOEXEC), ".");
+    struct walk_level *l;
     nlink_t links = 2;
 
-    l.n = dir < 0 ? -1 : scandirat(dir, ".", &l.entries, is_real_entry, by_bytes);
-    if (l.n < 0) {
-        close_fd(&dir);
+    errno = -r;
+    if (r == -EXDEV)
+        return mirror_fail_as(FAIL_REFUSED, "%s is a mount point", quoted_path(s));
+    if (r < 0)
         return mirror_fail_errno("cannot list %s", quoted_path(s));
-    }
-    dir_replace(s, dir);
-    s->levels = array_grow(s->levels, s->depth, sizeof(*s->levels));
-    s->levels[s->depth++] = l;
-    for (int i = 0; i < l.n; i++)
-        links += l.entries[i]->d_type == DT_DIR;
+    l = walk_here(&s->walk);
+    l->marks = s->path_hash;
+    s->name = NULL;
+    for (size_t i = 0; i < l->names[LIVE].n; i++)
+        links += l->names[LIVE].entries[i].is_dir;
     if (s->is_source && links < s->st.st_nlink)
         return mirror_fail_as(FAIL_TOO_OLD, "the snapshot omits a directory with its own keys in %s; upgrade all metadata servers",
                               quoted_path(s));
@@ -134,18 +100,11 @@ static int descend(struct scan *s)
 
 static int ascend(struct scan *s)
 {
-    struct stat st;
-    int dir;
+    char *path = s->walk.depth > 1 ? walk_path(&s->walk, NULL) : NULL;
+    const int r = walk_leave(&s->walk) < 0 ? mirror_fail_as(FAIL_AGAIN, "%s was moved while it was being verified", cli_quote(path)) : 0;
 
-    level_pop(s);
-    if (s->depth == 0)
-        return 0;
-    dir = openat(s->dir, "..", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (dir >= 0)
-        dir_replace(s, dir);
-    if (dir < 0 || fstat(dir, &st) < 0 || st.st_ino != s->levels[s->depth - 1].ino)
-        return mirror_fail_as(FAIL_AGAIN, "%s was moved while it was being verified", quoted_path(s));
-    return 0;
+    free(path);
+    return r;
 }
 
 /* ---- describing an entry ---- */
@@ -224,7 +183,7 @@ static int describe(struct scan *s, struct scan_entry *ret)
 
     if (fstatat(s->dir, s->name, &s->st, AT_SYMLINK_NOFOLLOW) < 0)
         return mirror_fail_errno("cannot examine %s", quoted_path(s));
-    s->dev = s->depth ? s->dev : s->st.st_dev;
+    s->dev = s->walk.depth ? s->dev : s->st.st_dev;
     if (S_ISDIR(s->st.st_mode) && s->st.st_dev != s->dev)
         return mirror_fail_as(FAIL_REFUSED, "%s is a mount point", quoted_path(s));
     st = s->st;
@@ -233,7 +192,7 @@ static int describe(struct scan *s, struct scan_entry *ret)
     if (s->without)
         stat_reduce(&st, s->without);
     *ret = (struct scan_entry){
-        .record = {.depth = s->depth, .name = wire_str_of(s->name), .mode = st.st_mode, .uid = st.st_uid, .gid = st.st_gid,
+        .record = {.depth = (uint32_t)s->walk.depth, .name = wire_str_of(s->name), .mode = st.st_mode, .uid = st.st_uid, .gid = st.st_gid,
                    .size = S_ISREG(st.st_mode) ? (uint64_t)st.st_size : 0, .rdev = st.st_rdev, .seconds = st.st_mtim.tv_sec,
                    .nanoseconds = (uint32_t)st.st_mtim.tv_nsec},
         .path_hash = s->path_hash,
@@ -247,7 +206,7 @@ static int describe(struct scan *s, struct scan_entry *ret)
 
 int scan_next(struct scan *s, struct scan_entry *ret)
 {
-    struct level *l;
+    struct walk_entry e;
 
     if (!s->started) {
         s->started = true;
@@ -257,15 +216,15 @@ int scan_next(struct scan *s, struct scan_entry *ret)
     if (S_ISDIR(s->st.st_mode) && descend(s) < 0)
         return -1;
     s->st.st_mode = 0;
-    while (s->depth && s->levels[s->depth - 1].next == s->levels[s->depth - 1].n) {
+    while (s->walk.depth && !walk_next(&s->walk, &e)) {
         if (ascend(s) < 0)
             return -1;
     }
-    if (s->depth == 0)
+    if (s->walk.depth == 0)
         return 0;
-    l = &s->levels[s->depth - 1];
-    s->name = l->entries[l->next++]->d_name;
-    s->path_hash = XXH3_64bits_withSeed(s->name, strlen(s->name), l->path_hash) | 1;
+    s->dir = walk_here(&s->walk)->fd[LIVE];
+    s->name = e.name;
+    s->path_hash = XXH3_64bits_withSeed(s->name, strlen(s->name), walk_here(&s->walk)->marks) | 1;
     return describe(s, ret);
 }
 

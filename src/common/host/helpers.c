@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Small helpers for the commands that work on files (see helpers.h). None of them prints anything. */
+/* Small helpers for the programs that work on mounted files (see helpers.h). None of them prints anything. */
 #include "common/host/helpers.h"
 
 #include <dirent.h>
@@ -52,28 +52,42 @@ static int by_name(const void *a, const void *b)
     return strcmp(((const struct listed *)a)->name, ((const struct listed *)b)->name);
 }
 
+int listing_next(DIR *stream, struct listed *ret)
+{
+    const struct dirent *e;
+    struct stat st;
+
+    do {
+        errno = 0;
+        e = readdir(stream);
+    } while (e && (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0));
+    if (!e)
+        return errno ? -1 : 0;
+    st.st_mode = DTTOIF((mode_t)e->d_type);
+    if (e->d_type == DT_UNKNOWN && fstatat(dirfd(stream), e->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0)
+        return -1;
+    *ret = (struct listed){e->d_name, e->d_ino, S_ISDIR(st.st_mode), S_ISREG(st.st_mode)};
+    return 1;
+}
+
 int listing_read(int dir, struct listing *ret)
 {
     int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), error;
     DIR *stream = fd < 0 ? NULL : fdopendir(fd);
-    const struct dirent *e;
+    struct listed e;
+    int r;
 
     *ret = (struct listing){.names.limit = SIZE_MAX};
     if (!stream) {
         close_fd(&fd);
         return -1;
     }
-    for (errno = 0; (e = readdir(stream)); errno = 0) {
-        struct stat st = {.st_mode = DTTOIF((mode_t)e->d_type)};
-
-        if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0)
-            continue;
-        if (e->d_type == DT_UNKNOWN && fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0)
-            break;
+    while ((r = listing_next(stream, &e)) > 0) {
+        e.name = pool_copy(&ret->names, e.name, strlen(e.name));
         ret->entries = array_grow(ret->entries, ret->n, sizeof(*ret->entries));
-        ret->entries[ret->n++] = (struct listed){pool_copy(&ret->names, e->d_name, strlen(e->d_name)), e->d_ino, S_ISDIR(st.st_mode)};
+        ret->entries[ret->n++] = e;
     }
-    error = errno;
+    error = r < 0 ? errno : 0;
     (void)closedir(stream);
     if (ret->n)
         qsort(ret->entries, ret->n, sizeof(*ret->entries), by_name);

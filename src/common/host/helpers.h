@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Small helpers for the commands that work on files: descriptors, growing arrays, clocks, directory listings and unique names. */
+/* Small helpers for the programs that work on mounted files: descriptors, growing arrays, clocks, directory listings and unique names. */
 #pragma once
+
+#include <dirent.h>
 
 #include "common/wire/wire.h"
 
@@ -21,11 +23,13 @@ struct listing {
     struct listed {
         const char *name;
         uint64_t ino;
-        bool is_dir;
+        bool is_dir, is_regular;
     } *entries;
     size_t n;
     struct wire_arena names;
 };
+/* Reads the next entry other than "." and "..". Its name lasts until the next call. Returns 1, 0 at the end, or -1 with errno set. */
+int listing_next(DIR *stream, struct listed *ret);
 /* @dir may be an O_PATH descriptor. Returns 0, or -1 with errno set and no message. listing_free() follows in either case. */
 TC_MUST_CHECK int listing_read(int dir, struct listing *ret);
 void listing_free(struct listing *l);

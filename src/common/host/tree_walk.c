@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Walks a directory in a snapshot and its live counterpart side by side, for snapshot rollback (see tree_walk.h). */
+/* Implements tree_walk.h. */
 #include "common/host/tree_walk.h"
 
 #include <errno.h>
@@ -13,20 +13,24 @@ bool is_same_mount(const struct statx *a, const struct statx *b)
     return a->stx_mnt_id == b->stx_mnt_id && a->stx_dev_major == b->stx_dev_major && a->stx_dev_minor == b->stx_dev_minor;
 }
 
-int walk_open(int dir, const char *name, struct stat *ret)
+int check_same_mount(int a, int b)
 {
-    int fd = openat(dir, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC), r;
     struct statx here, there;
 
-    if (fd < 0 || statx(dir, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MNT_ID, &here) < 0 ||
-        statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MNT_ID, &there) < 0)
-        r = -errno;
-    else if (!is_same_mount(&here, &there))
-        r = -EXDEV;
-    else if (fstat(fd, ret) == 0)
+    if (statx(a, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MNT_ID, &here) < 0 ||
+        statx(b, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MNT_ID, &there) < 0)
+        return -errno;
+    return is_same_mount(&here, &there) ? 0 : -EXDEV;
+}
+
+int walk_open(int dir, const char *name, struct stat *ret)
+{
+    int fd = openat(dir, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    int r = fd < 0 ? -errno : check_same_mount(dir, fd);
+
+    if (r == 0 && fstat(fd, ret) == 0)
         return fd;
-    else
-        r = -errno;
+    r = r < 0 ? r : -errno;
     close_fd(&fd);
     return r < 0 ? r : -EIO;
 }
@@ -96,20 +100,39 @@ struct place *walk_note(struct tree_walk *w, uint64_t ino, const char *name)
 
 static void level_fini(struct walk_level *l)
 {
+    if (l->stream) {
+        (void)closedir(TAKE(l->stream));
+        l->fd[LIVE] = -1;
+    }
     for (enum side s = SAVED; s < SIDES; s++) {
         close_fd(&l->fd[s]);
         listing_free(&l->names[s]);
     }
 }
 
+/* The stream's descriptor replaces that of the level. */
+static int stream_open(struct walk_level *l)
+{
+    int fd = openat(l->fd[LIVE], ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+    ASSERT(!l->has[SAVED]);
+    l->stream = fd < 0 ? NULL : fdopendir(fd);
+    close_fd(l->stream ? &l->fd[LIVE] : &fd);
+    if (!l->stream)
+        return -1;
+    l->fd[LIVE] = fd;
+    return 0;
+}
+
 int walk_enter(struct tree_walk *w, const char *name, int saved, int live, struct place *place)
 {
-    struct walk_level l = {.name = name, .has = {saved >= 0, live >= 0}, .fd = {saved, live}, .place = place};
+    struct walk_level l = {.name = name, .has = {saved >= 0, live >= 0}, .fd = {saved, live}, .place = place,
+                           .live_ino = place ? place->ino : 0};
     struct stat st = {0};
     int r = saved >= 0 && fstat(saved, &st) < 0 ? -errno : 0;
 
     for (enum side s = SAVED; s < SIDES && r == 0; s++)
-        r = l.has[s] && listing_read(l.fd[s], &l.names[s]) < 0 ? -errno : 0;
+        r = l.has[s] && (w->streams ? stream_open(&l) : listing_read(l.fd[s], &l.names[s])) < 0 ? -errno : 0;
     if (r < 0) {
         level_fini(&l);
         return r;
@@ -117,7 +140,7 @@ int walk_enter(struct tree_walk *w, const char *name, int saved, int live, struc
     ASSERT(w->levels || (w->depth == 0 && w->capacity == 0));
     l.saved_ino = st.st_ino;
     for (enum side s = SAVED; s < SIDES; s++) {
-        if (w->depth > OPEN_LEVELS && l.has[s])
+        if (w->depth > OPEN_LEVELS && l.has[s] && !w->streams)
             close_fd(&walk_here(w)->fd[s]);
     }
     if (w->depth == w->capacity) {
@@ -128,12 +151,59 @@ int walk_enter(struct tree_walk *w, const char *name, int saved, int live, struc
     return 0;
 }
 
+static int enter_single(struct tree_walk *w, const char *name, int fd, uint64_t ino)
+{
+    const int r = walk_enter(w, name, -1, fd, NULL);
+
+    if (r == 0)
+        walk_here(w)->live_ino = ino;
+    return r;
+}
+
+int walk_begin(struct tree_walk *w, int dir, const char *path)
+{
+    struct stat st;
+
+    ASSERT(!w->depth);
+    if (dir >= 0 && fstat(dir, &st) == 0)
+        return enter_single(w, path, dir, st.st_ino);
+    close_fd(&dir);
+    return errno ? -errno : -EBADF;
+}
+
+int walk_descend(struct tree_walk *w, const char *name)
+{
+    struct stat st = {0};
+    const int fd = w->streams && w->depth >= WALK_STREAM_DEPTH_MAX ? -ELOOP : walk_open(walk_here(w)->fd[LIVE], name, &st);
+
+    return fd < 0 ? fd : enter_single(w, name, fd, st.st_ino);
+}
+
+static bool stream_next(struct tree_walk *w, struct walk_entry *ret)
+{
+    struct listed e;
+    const int r = listing_next(walk_here(w)->stream, &e);
+
+    if (r < 0)
+        w->read_error = -errno;
+    if (r > 0)
+        *ret = (struct walk_entry){.name = e.name, .has[LIVE] = true, .is_dir = e.is_dir, .is_regular = e.is_regular};
+    return r > 0;
+}
+
+void walk_rewind(struct tree_walk *w)
+{
+    rewinddir(walk_here(w)->stream);
+}
+
 bool walk_next(struct tree_walk *w, struct walk_entry *ret)
 {
     struct walk_level *l = walk_here(w);
     const struct listed *next[SIDES];
     int order;
 
+    if (w->streams)
+        return stream_next(w, ret);
     for (enum side s = SAVED; s < SIDES; s++)
         next[s] = l->next[s] < l->names[s].n ? &l->names[s].entries[l->next[s]] : NULL;
     if (!next[SAVED] && !next[LIVE])
@@ -146,6 +216,7 @@ bool walk_next(struct tree_walk *w, struct walk_entry *ret)
         l->next[s]++;
         ret->name = next[s]->name;
         ret->is_dir = ret->is_dir || next[s]->is_dir;
+        ret->is_regular = ret->is_regular || next[s]->is_regular;
     }
     return true;
 }
@@ -153,6 +224,24 @@ bool walk_next(struct tree_walk *w, struct walk_entry *ret)
 void walk_repeat_saved(struct tree_walk *w)
 {
     walk_here(w)->next[SAVED]--;
+}
+
+/* Opens the current live directory by the names that have led to it, starting from the last one that is still open. */
+static int open_by_names(const struct tree_walk *w, struct stat *ret)
+{
+    const struct walk_level *l = walk_here(w);
+    int fd;
+
+    while (l->fd[LIVE] < 0)
+        l--;
+    fd = walk_open(l->fd[LIVE], ".", ret);
+    while (fd >= 0 && l++ < walk_here(w)) {
+        const int next = open_known(fd, l->name, l->live_ino, ret);
+
+        close_fd(&fd);
+        fd = next;
+    }
+    return fd;
 }
 
 int walk_leave(struct tree_walk *w)
@@ -167,13 +256,28 @@ int walk_leave(struct tree_walk *w)
     if (l && l->has[SAVED] && l->fd[SAVED] < 0)
         r = l->fd[SAVED] = open_known(child->fd[SAVED], "..", l->saved_ino, &st);
     if (l && l->has[LIVE] && l->fd[LIVE] < 0 && r >= 0) {
-        r = open_known(child->fd[LIVE], "..", l->place->ino, &st);
-        r = l->fd[LIVE] = r >= 0 ? r : walk_open_place(w, l->place, &st);
+        r = open_known(child->fd[LIVE], "..", l->live_ino, &st);
+        r = l->fd[LIVE] = r >= 0 ? r : l->place ? walk_open_place(w, l->place, &st) : open_by_names(w, &st);
     }
     level_fini(child);
     while (r < 0 && w->depth)
         level_fini(&w->levels[--w->depth]);
     return MIN(r, 0);
+}
+
+enum walk_step walk_step(struct tree_walk *w, struct walk_entry *ret)
+{
+    while (w->depth && !walk_next(w, ret)) {
+        *ret = (struct walk_entry){.error = walk_leave(w)};
+        if (ret->error < 0)
+            return WALK_FAILED;
+    }
+    if (!w->depth)
+        return WALK_END;
+    if (!ret->is_dir)
+        return WALK_FILE;
+    ret->error = walk_descend(w, ret->name);
+    return ret->error < 0 ? WALK_FAILED : WALK_ENTERED;
 }
 
 char *walk_path(const struct tree_walk *w, const char *name)
@@ -194,6 +298,8 @@ char *walk_path(const struct tree_walk *w, const char *name)
 
 void walk_fini(struct tree_walk *w)
 {
+    while (w->depth)
+        level_fini(&w->levels[--w->depth]);
     HASH_CLEAR(hh, w->places);
     wire_arena_fini(&w->pool);
     free(w->levels);

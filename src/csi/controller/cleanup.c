@@ -20,12 +20,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/host/tree_walk.h"
 #include "common/wire/schema.h"
 #include "csi/controller/command.h"
 #include "csi/controller/handlers.h"
+#include "csi/controller/survey.h"
 #include "csi/controller/trash.h"
 #include "csi/controller/tree.h"
-#include "csi/controller/walk.h"
 #include "csi/ids.h"
 #include "csi/ownership.h"
 
@@ -33,24 +34,29 @@
 /* A file that seems older than this has outlived TRASH_SCRATCH_NS, even if the clocks differ a little. */
 #define YOUNG_S 5
 
-/* The listing includes the snapshots of ancestors, which cannot be deleted from here. */
-static void delete_own_snapshots(DIR *dir)
+/* A pod chose the content of a volume and may still be changing it, so every walk here streams. Returns false with errno set. */
+static bool stream_begin(struct tree_walk *w, int parent, const char *name)
 {
-    DIR *snapshots = walk_open(dirfd(dir), ".snapshots");
+    int r;
 
-    for (const char *name; snapshots && (name = walk_next(snapshots));)
-        (void)unlinkat(dirfd(snapshots), name, AT_REMOVEDIR);
-    if (snapshots)
-        (void)closedir(snapshots);
+    *w = (struct tree_walk){.streams = true};
+    r = walk_begin(w, openat(parent, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC), name);
+    errno = -r;
+    return r == 0;
 }
 
-struct deletion {
-    struct call *call;
-    int top;    /* the volume's directory */
-    bool moved; /* A directory has been moved to the top since the last pass over it began. */
-};
+/* The listing includes the snapshots of ancestors, which cannot be deleted from here. */
+static void delete_own_snapshots(int dir)
+{
+    struct tree_walk w;
+    struct walk_entry e;
 
-static bool delete_tree(struct deletion *d, int parent, const char *name, unsigned depth);
+    if (!stream_begin(&w, dir, ".snapshots"))
+        return;
+    while (walk_next(&w, &e))
+        (void)unlinkat(walk_here(&w)->fd[LIVE], e.name, AT_REMOVEDIR);
+    walk_fini(&w);
+}
 
 /*
  * A restore leaves out an SQLite journal that was deleted before its database (PROTOCOL 14.4), whose own name may end like a journal's.
@@ -70,59 +76,85 @@ static unsigned journal_suffixes(const char *name)
     return n;
 }
 
-/* Returns 0, or the errno for an entry that remains. */
-static int delete_content(struct deletion *d, DIR *dir, unsigned depth) /* NOLINT(misc-no-recursion): WALK_DEPTH_MAX */
-{
-    bool postponed = true;
-    int error = 0;
+/* The marks of a directory count the passes over it. This bit says that it needs another. */
+#define AGAIN (UINT64_C(1) << 63)
 
-    d->top = depth ? d->top : dirfd(dir);
-    for (unsigned pass = 0; postponed || (!depth && d->moved); pass++) {
-        d->moved = depth && d->moved;
-        postponed = false;
-        error = 0;
-        rewinddir(dir);
-        for (const char *child; (child = walk_next(dir));) {
-            if (journal_suffixes(child) > pass)
-                postponed = true;
-            else if (!delete_tree(d, dirfd(dir), child, depth + 1))
-                error = errno;
-        }
-    }
-    return error;
+/* Deletes the directory that the walk is in. Returns 0 or an errno. */
+static int delete_emptied(const struct tree_walk *w, int parent)
+{
+    const struct walk_level *l = walk_here(w);
+
+    if (unlinkat(parent, l->name, AT_REMOVEDIR) == 0)
+        return 0;
+    delete_own_snapshots(l->fd[LIVE]);
+    return unlinkat(parent, l->name, AT_REMOVEDIR) == 0 || errno == ENOENT ? 0 : errno;
 }
 
-/* Returns whether @name is gone. After a failure it continues with the other entries, and errno is that of the final rmdir. */
-static bool delete_tree(struct deletion *d, int parent, const char *name, unsigned depth) /* NOLINT(misc-no-recursion): WALK_DEPTH_MAX */
+/* Deletes a file, or enters a directory. One that is too deep is moved to the top, and deleted from there. Returns 0 or an errno. */
+static int delete_or_enter(struct tree_walk *w, const char *name)
 {
-    bool gone;
-    DIR *dir;
+    const int parent = walk_here(w)->fd[LIVE];
+    int error = unlinkat(parent, name, 0) == 0 ? 0 : errno;
 
-    if (unlinkat(parent, name, 0) == 0 || errno == ENOENT)
-        return true;
-    if (errno != EISDIR)
-        return false;
-    if (depth == WALK_DEPTH_MAX) { /* It is moved to the top of its volume, and deleted from there. */
+    if (error == EISDIR)
+        error = -walk_descend(w, name);
+    if (error == ELOOP) {
         char *unique = tree_unique("deep");
 
-        gone = renameat2(parent, name, d->top, unique, RENAME_NOREPLACE) == 0;
-        d->moved |= gone;
+        error = renameat2(parent, name, w->levels[0].fd[LIVE], unique, RENAME_NOREPLACE) == 0 ? 0 : errno;
+        w->levels[0].marks |= error ? 0 : AGAIN;
         free(unique);
-        return gone;
     }
-    dir = walk_open(parent, name);
-    if (!dir)
+    return error == ENOENT ? 0 : error;
+}
+
+/* Empties the top of the walk. After a failure it continues with the other entries. Returns 0, or the errno for one that remains there. */
+static int delete_content(struct tree_walk *w)
+{
+    int error = 0;
+
+    for (;;) {
+        struct walk_level *l = walk_here(w);
+        struct walk_entry e;
+        int failure = 0;
+
+        if (walk_next(w, &e)) {
+            if (journal_suffixes(e.name) > (l->marks & ~AGAIN))
+                l->marks |= AGAIN;
+            else
+                failure = delete_or_enter(w, e.name);
+        } else if (l->marks & AGAIN) {
+            l->marks = (l->marks & ~AGAIN) + 1;
+            error = w->depth == 1 ? 0 : error;
+            walk_rewind(w);
+        } else if (w->depth == 1) {
+            return error;
+        } else {
+            failure = delete_emptied(w, l[-1].fd[LIVE]);
+            if (walk_leave(w) < 0)
+                return ESTALE;
+        }
+        error = failure && w->depth == 1 ? failure : error;
+    }
+}
+
+/* Returns whether @path is gone. Otherwise errno is that of the final rmdir. */
+static bool delete_tree(struct call *call, const char *path)
+{
+    struct tree_walk w;
+    int error;
+
+    if (unlink(path) == 0 || errno == ENOENT)
+        return true;
+    if (errno != EISDIR || !stream_begin(&w, AT_FDCWD, path))
         return errno == ENOENT;
-    (void)delete_content(d, dir, depth);
-    if (!depth) /* Only 1000 directories can have a retention of their own, and one in the trash would still count. */
-        (void)TERCET(d->call, "trash", "keep", name, "inherit");
-    gone = unlinkat(parent, name, AT_REMOVEDIR) == 0;
-    if (!gone) {
-        delete_own_snapshots(dir);
-        gone = unlinkat(parent, name, AT_REMOVEDIR) == 0 || errno == ENOENT;
-    }
-    (void)closedir(dir);
-    return gone;
+    (void)delete_content(&w);
+    /* Only 1000 directories can have a retention of their own, and one in the trash would still count. */
+    (void)TERCET(call, "trash", "keep", path, "inherit");
+    error = w.depth ? delete_emptied(&w, AT_FDCWD) : ESTALE;
+    walk_fini(&w);
+    errno = error;
+    return !error;
 }
 
 /* Deletes volumes/@id if it has neither data nor snapshots. Its lock keeps this from interfering with the creation of a namesake. */
@@ -149,7 +181,7 @@ static void delete_entry(struct call *call, const char *id, const char *path)
         (void)tree_failed(call, "examine", path);
     else if (link && rmdir(s.path) < 0 && errno != ENOENT)
         (void)tree_failed(call, "delete", s.path);
-    else if (delete_record(call, id) == 0 && !delete_tree(&(struct deletion){.call = call}, AT_FDCWD, path, 0))
+    else if (delete_record(call, id) == 0 && !delete_tree(call, path))
         (void)tree_failed(call, "delete", path);
     free(s.volume);
     free(s.path);
@@ -174,7 +206,7 @@ static void take_over_entry(struct call *call, const char *id, const char *path)
 /* The next two perform a step of the diagram for @entry, which is at @path. They return its next path, or NULL after failing the call. */
 static char *prepare_volume(struct call *call, const char *path, const char *entry)
 {
-    const struct survey found = walk_survey(path); /* This also makes other mounts commit their deletions. */
+    const struct survey found = survey_tree(path); /* This also makes other mounts commit their deletions. */
 
     if (trash_trim(call, path, (struct trash_amount){0}) < 0)
         return NULL;
@@ -186,12 +218,11 @@ static char *prepare_volume(struct call *call, const char *path, const char *ent
 static char *empty_volume(struct call *call, const char *path, const char *entry)
 {
     uint64_t files = strtoull(path + strlen("deleted/"), NULL, 10);
-    DIR *dir = walk_open(AT_FDCWD, path);
-    int error = dir ? delete_content(&(struct deletion){.call = call}, dir, 0) : errno;
+    struct tree_walk w;
+    const int error = stream_begin(&w, AT_FDCWD, path) ? delete_content(&w) : errno;
     struct trash_amount kept = {0};
 
-    if (dir)
-        (void)closedir(dir);
+    walk_fini(&w);
     errno = error;
     if ((error ? tree_failed(call, "empty", path) : trash_measure(call, path, &kept)) < 0)
         return NULL;
@@ -254,15 +285,16 @@ static void visit_creating(struct call *call, const char *name)
 
 static void for_each_entry(struct call *call, const char *parent, void (*visit)(struct call *call, const char *name))
 {
-    DIR *dir = walk_open(AT_FDCWD, parent);
+    struct tree_walk w;
+    struct walk_entry e;
 
-    if (!dir) {
+    if (!stream_begin(&w, AT_FDCWD, parent)) {
         (void)tree_failed(call, "list", parent);
         return;
     }
-    for (const char *name; (name = walk_next(dir));)
-        visit(call, name);
-    (void)closedir(dir);
+    while (walk_next(&w, &e))
+        visit(call, e.name);
+    walk_fini(&w);
 }
 
 int controller_clean_up(struct call *call)

@@ -7,8 +7,8 @@
 
 #include "csi/controller/command.h"
 #include "csi/controller/handlers.h"
+#include "csi/controller/survey.h"
 #include "csi/controller/tree.h"
-#include "csi/controller/walk.h"
 
 /* Returns the data directory in a new snapshot, or NULL after failing the call. The cleanup job deletes it once @volume is unlocked. */
 static const char *temporary_snapshot(struct call *call, const char *volume)
@@ -33,7 +33,7 @@ int volume_copy(struct call *call, const char *volume, const char *from, const c
     from = volume ? temporary_snapshot(call, volume) : from;
     if (!from)
         return -1;
-    if (walk_survey(from).has_snapdir)
+    if (survey_tree(from).has_snapdir)
         return call_fail(call, GRPC_FAILED_PRECONDITION, "the source has reached the limit on clones, and cannot be copied because it "
                          "contains the name .snapshots; rename that in the source volume");
     /* Unless the attributes are named, cp ignores a failure to copy them. */
