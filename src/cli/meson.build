@@ -99,6 +99,7 @@ cli_sources = files(
   'mirror/send.c',
   'mirror/sender.c',
   'mirror/settings.c',
+  'mirror/settings_restore.c',
   'mirror/skipped.c',
   'mirror/stage.c',
   'mirror/support.c',

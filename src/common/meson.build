@@ -69,6 +69,7 @@ common_sources = files(
   'host/block_device.c',
   'host/helpers.c',
   'host/mountinfo.c',
+  'host/program.c',
   'host/takeover_memory.c',
   'host/tree_walk.c',
   'store/aside.c',

@@ -9,6 +9,7 @@
 
 #include "cli/cluster/data.h"
 #include "cli/mount/mount_request.h"
+#include "cli/tercet.h"
 
 #define AFTER_DEFAULT_S 86400U
 #define AFTER_MAX_S (UINT64_C(36500) * 86400)

@@ -11,6 +11,7 @@
 #include "cli/cluster/cmd_class.h"
 #include "cli/cluster/data.h"
 #include "cli/mount/mount_request.h"
+#include "cli/tercet.h"
 
 enum { CHUNKS_MAX = 4096 }; /* keeps the command quick */
 

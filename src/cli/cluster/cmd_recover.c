@@ -359,7 +359,7 @@ static json_t *command_json(const struct recover *r, const json_t *nodes)
 
     if (r->c->cli->config_given)
         text = cli_keep(tc_asprintf("%s --config=%s", text, cli_quote(r->s.conf)));
-    if (strcmp(r->s.state, SETUP_STATE) != 0)
+    if (strcmp(r->s.state, STATE_DIR_DEFAULT) != 0)
         text = cli_keep(tc_asprintf("%s --state=%s", text, cli_quote(r->s.state)));
     if (r->s.no_systemd)
         text = cli_keep(tc_asprintf("%s --no-systemd", text));
@@ -613,7 +613,7 @@ static const struct cli_option options[] = {
     {.name = "id", .value = "SERVER", .text = "the surviving metadata server", .by_default = "the one on this host", .string = &survivor},
     {.name = "no-systemd", .text = "run the metadata server as a background process instead of a systemd unit",
      .flag = &state.s.no_systemd},
-    {.name = "state", .value = "DIR", .text = "where to save the report", .by_default = SETUP_STATE, .string = &state.s.state},
+    {.name = "state", .value = "DIR", .text = "where to save the report", .by_default = STATE_DIR_DEFAULT, .string = &state.s.state},
     {0},
 };
 

@@ -95,8 +95,6 @@ void command_note_unused(const struct context *c, const char *what, const char *
 
 /* ---- table.c: queries of the table ---- */
 
-/* Takes over the allocated @text, which then lives as long as the command line does. */
-char *cli_keep(char *text);
 /* Advances *@at to the next word of a list whose words are separated by one of @separators, and returns its length, or 0 at the end. */
 size_t word_next(const char **at, size_t previous, const char *separators);
 #define FOR_EACH_WORD(at, n, separators) for (size_t n = 0; ((n) = word_next(&(at), (n), (separators))) > 0;)

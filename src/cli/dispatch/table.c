@@ -5,15 +5,6 @@
 
 #include "cli/dispatch/command.h"
 
-char *cli_keep(char *text)
-{
-    static char **kept;
-    static size_t n;
-
-    kept = tc_realloc(kept, (n + 1) * sizeof *kept);
-    return kept[n++] = text;
-}
-
 size_t word_next(const char **at, size_t previous, const char *separators)
 {
     if (!*at)

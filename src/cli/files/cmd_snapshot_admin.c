@@ -15,6 +15,7 @@
 #include "cli/cluster/data.h"
 #include "cli/files/cmd_snapshot.h"
 #include "cli/mount/snapshot_lock.h"
+#include "cli/tercet.h"
 #include "cli/user_name.h"
 #include "common/wire/schedule.h"
 #include "meta/fsm/fsm.h"

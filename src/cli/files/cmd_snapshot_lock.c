@@ -4,6 +4,7 @@
 
 #include "cli/files/cmd_snapshot.h"
 #include "cli/mount/snapshot_lock.h"
+#include "cli/tercet.h"
 
 static uint32_t chosen_mode(void)
 {

@@ -17,6 +17,7 @@
 #include "cli/files/rollback.h"
 #include "cli/mount/mount_path.h"
 #include "cli/mount/mount_request.h"
+#include "cli/tercet.h"
 #include "common/host/helpers.h"
 #include "fuse/control.h"
 

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "cli/mount/mount_request.h"
+#include "cli/tercet.h"
 
 int usage_ask(struct context *c, const char *dir, const struct usage_req *req, struct usage_res *res)
 {

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "cli/mount/mount_request.h"
+#include "cli/tercet.h"
 #include "namespace/acl.h"
 
 static bool access_read(const char *path, struct dir_access *out)

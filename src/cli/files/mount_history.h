@@ -6,6 +6,7 @@
 
 #include "cli/files/restore_limits.h"
 #include "cli/mount/mount_request.h"
+#include "cli/tercet.h"
 #include "namespace/history.h"
 
 /* Set the first two members and zero the rest. */

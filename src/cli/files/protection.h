@@ -6,6 +6,7 @@
 #pragma once
 
 #include "cli/mount/mount_request.h"
+#include "cli/tercet.h"
 #include "common/wire/retention.h"
 #include "common/wire/versioning.h"
 

@@ -14,6 +14,7 @@
 #include "cli/files/rollback.h"
 #include "cli/files/version_copy.h"
 #include "cli/mount/mount_request.h"
+#include "cli/tercet.h"
 #include "common/host/tree_walk.h"
 
 /* What a rollback knows about a live directory. */

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "cli/mount/mount_request.h"
+#include "cli/tercet.h"
 
 #define HIDDEN_REASON "its directories were more private when it was deleted"
 #define HIDDEN_ADVICE HIDDEN_REASON "; restrict them again, or use --to=PLACE, which may be the same path"

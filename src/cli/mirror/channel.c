@@ -8,7 +8,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cli/dispatch/command.h"
 #include "cli/mirror/plan.h"
 
 #include "common/wire/instantiate.h"

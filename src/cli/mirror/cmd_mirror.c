@@ -15,7 +15,7 @@
 #include "cli/mirror/destination.h"
 #include "cli/mirror/outcome.h"
 #include "cli/mirror/sender.h"
-#include "cli/mirror/settings.h"
+#include "cli/mirror/settings_restore.h"
 #include "cli/progress.h"
 #include "cli/tercet.h"
 

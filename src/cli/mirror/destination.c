@@ -12,10 +12,10 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include "admin/meta_servers.h"
 #include "cli/mirror/document.h"
 #include "cli/mirror/skipped.h"
 #include "cli/mount/mount_path.h"
+#include "common/base/json_any.h"
 #include "fuse/control.h"
 
 #define STATUS_FILE "status.json"

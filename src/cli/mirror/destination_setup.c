@@ -13,7 +13,7 @@
 
 #include "cli/mirror/destination.h"
 #include "cli/mount/mount_request.h"
-#include "cli/setup/setup.h"
+#include "common/host/program.h"
 #include "common/wire/schedule.h"
 #include "namespace/acl.h"
 
@@ -282,7 +282,7 @@ int destination_snapshot(struct destination *d)
 
     if (takes_snapshots(d) && (destination_may_snapshot(d) < 0 || (snapshot_is_due(d) ? take_snapshot(d) : lock_newest(d)) < 0))
         return -1;
-    if (d->options.after && setup_run(argv, false) != 0)
+    if (d->options.after && program_run(argv, false) != 0)
         return mirror_fail_as(FAIL_INCOMPLETE, "the copy is complete, but the --after command failed; it is repeated before the next run");
     return 0;
 }

@@ -12,8 +12,9 @@
 #include <unistd.h>
 
 #include "cli/mirror/document.h"
-#include "cli/setup/setup.h"
 #include "common/base/input.h"
+#include "common/base/json_any.h"
+#include "common/host/program.h"
 #include "namespace/mirror_name.h"
 
 #define SUFFIX ".json"
@@ -24,7 +25,7 @@ void mirrors_open(struct mirror_store *s, const char *config_path)
 
     *s = (struct mirror_store){.is_system = strcmp(config_path, CONFIG_PATH_DEFAULT) == 0, .lock = -1};
     s->definitions = tc_asprintf("%.*smirrors", slash ? (int)(slash + 1 - config_path) : 0, config_path);
-    s->results = tc_strdup(s->is_system ? SETUP_STATE "/mirrors" : s->definitions);
+    s->results = tc_strdup(s->is_system ? STATE_DIR_DEFAULT "/mirrors" : s->definitions);
 }
 
 static const char *path_of(const char *dir, const char *name, const char *suffix)
@@ -198,7 +199,7 @@ int timers_set(const char *name, uint64_t interval_s)
     bool needed = interval_s || access(directory, F_OK) == 0;
     int r = interval_s ? write_interval(directory, interval_s) : 0;
 
-    if (r == 0 && needed && (setup_run(reload, false) != 0 || setup_run(change, false) != 0))
+    if (r == 0 && needed && (program_run(reload, false) != 0 || program_run(change, false) != 0))
         r = mirror_fail_as(FAIL_SYSTEM, "`systemctl %s --now %s %s` failed; if Tercet's systemd units are not installed, use "
                            "--no-systemd", verb, run, verify);
     if (r == 0 && !interval_s && delete_in(directory, "interval", ".conf") == 0)

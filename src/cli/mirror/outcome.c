@@ -8,6 +8,7 @@
 
 #include "cli/mirror/sender.h"
 #include "cli/mount/mount_request.h"
+#include "common/base/json_any.h"
 
 /* ---- the mirrored directory ---- */
 

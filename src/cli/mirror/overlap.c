@@ -11,6 +11,7 @@
 
 #include "cli/mirror/sender.h"
 #include "cli/mount/mount_request.h"
+#include "common/base/text.h"
 #include "namespace/mirror_name.h"
 
 bool directory_identify(const char *path, struct directory_id *ret)

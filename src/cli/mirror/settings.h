@@ -9,7 +9,9 @@
  */
 #pragma once
 
-#include "cli/dispatch/command.h"
+#define SETTINGS_FORMAT 1
+
+[[maybe_unused]] static const char *const settings_periods[] = {"hourly", "daily", "weekly", "monthly"};
 
 /* The paths of the first directories of which a copy lacks the history or the locks, or NULL. They last until the process exits. */
 struct protected_paths {
@@ -18,9 +20,3 @@ struct protected_paths {
 
 /* The document for the directories in the snapshot @top, which the caller frees. Returns NULL after mirror_fail_as(). */
 char *settings_collect(int top, struct protected_paths *out_protected);
-
-/*
- * Carries out `tercet mirror settings FILE DIR`, and returns an exit status. With @own_keys, it only creates the directories that have
- * their own keys or a storage class, which must precede the files.
- */
-int settings_restore(struct context *c, bool own_keys);

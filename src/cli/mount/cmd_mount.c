@@ -22,6 +22,7 @@
 #include "common/auth/own_key.h"
 #include "common/config/daemon.h"
 #include "common/host/mountinfo.h"
+#include "common/host/program.h"
 #include "fuse/control.h"
 
 #define FSTAB "/etc/fstab"
@@ -213,7 +214,7 @@ static int write_fstab(const struct mount *m, const char *was, const char *text)
     if (status == SETUP_AGAIN)
         return cli_fail(m->s.cli, FAIL_AGAIN, "another process has just modified " FSTAB "; run this command again");
     if (status == 0 && setup_systemd(&m->s))
-        (void)setup_run((const char *const[]){"systemctl", "daemon-reload", NULL}, true); /* If it fails, mount(8) prints a reminder. */
+        (void)program_run((const char *const[]){"systemctl", "daemon-reload", NULL}, true); /* If it fails, mount(8) prints a reminder. */
     return status;
 }
 
@@ -253,7 +254,7 @@ static int examine_mount(struct mount *m, const struct mountinfo *now)
     if (dead || old.never_connected) {
         cli_note(m->s.cli, "replacing the mount on %s, %s", cli_quote(m->dir),
                  dead ? "whose daemon has died" : "which has never connected; programs that were waiting for it get an error");
-        if (setup_run(detach, false) != 0)
+        if (program_run(detach, false) != 0)
             return cli_fail(m->s.cli, FAIL_SYSTEM, FSTAB " is up to date, but %s cannot be unmounted", cli_quote(m->dir));
         m->mounted = false;
         return 0;
@@ -283,7 +284,7 @@ static int install(struct mount *m, const struct mountinfo *now, const char *was
         status = write_fstab(m, was, text);
     if (status == 0 && m->mounted)
         status = examine_mount(m, now);
-    if (status != 0 || m->mounted || setup_run((const char *const[]){"mount", m->dir, NULL}, false) == 0)
+    if (status != 0 || m->mounted || program_run((const char *const[]){"mount", m->dir, NULL}, false) == 0)
         return status;
     reverted = !repairs && write_fstab(m, text, was ? was : "") == 0;
     if (access("/sbin/mount.tercet", X_OK) != 0)

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "cli/mount/mount_path.h"
-#include "cli/tercet.h"
+#include "common/config/cli.h"
 #include "common/host/helpers.h"
 #include "common/wire/schedule.h"
 #include "fuse/control.h"

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "cli/mount/mount_request.h"
+#include "common/base/json_any.h"
 
 /*
  * Applies @lock to a snapshot of the directory @fd or, unless @schedule is NULL, sets that schedule with it. Returns like mount_request(),

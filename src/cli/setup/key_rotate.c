@@ -20,6 +20,7 @@
 #include "cli/setup/setup.h"
 #include "common/auth/own_key.h"
 #include "common/auth/rights.h"
+#include "common/host/program.h"
 #include "common/wire/secrets.h"
 
 #define ASK_MS 4000
@@ -285,7 +286,7 @@ static bool run_with_key(const char *const *argv, const struct keys_answer *a)
     key_print(f, a); /* It fits into the pipe. */
     ready = fclose(f) == 0 && dup2(fds[0], STDIN_FILENO) == STDIN_FILENO;
     (void)close(fds[0]);
-    return ready && setup_run(argv, true) == 0;
+    return ready && program_run(argv, true) == 0;
 }
 
 /*

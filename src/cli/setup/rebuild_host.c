@@ -10,6 +10,7 @@
 
 #include "cli/setup/rebuild.h"
 #include "common/auth/own_key.h"
+#include "common/host/program.h"
 
 #define HEADING CONFIG_MANAGED_MARK " rebuild."
 #define UNCHANGED "; nothing was changed"
@@ -329,7 +330,7 @@ static int run_join(const struct rebuild *r, const char *endpoint)
         argv[n++] = "--allow-public";
     if (r->s.hidden_dir)
         argv[n++] = "--allow-hidden-dir";
-    if (setup_run(argv, r->s.json) == 0)
+    if (program_run(argv, r->s.json) == 0)
         return 0;
     return cli_fail(r->s.cli, FAIL_INCOMPLETE, "this host could not rejoin the cluster; fix the error above, then run this command again");
 }

@@ -24,7 +24,6 @@
 #define SETUP_PORT_STORAGE 7201 /* the port of a host's first disk; further disks use the following ports */
 #define SETUP_SILENT_MS 2000    /* after this long, the leader reports a metadata server as down */
 #define SETUP_NAME_MS 5000      /* for resolving a host name */
-#define SETUP_STATE "/var/lib/tercet"
 #define SETUP_META_SERVERS 3 /* the default number of metadata servers, which tolerates one failure */
 
 struct setup {
@@ -50,7 +49,7 @@ struct setup {
     {.name = "allow-hidden-dir", .text = "allow a directory that systemd sandboxing hides (needs a unit override)",           \
      .flag = &(s_)->hidden_dir},                                                                                              \
     OPTION_ALLOW_PUBLIC(s_),                                                                                                  \
-    {.name = "state", .value = "DIR", .text = "where to store metadata", .by_default = SETUP_STATE, .string = &(s_)->state}
+    {.name = "state", .value = "DIR", .text = "where to store metadata", .by_default = STATE_DIR_DEFAULT, .string = &(s_)->state}
 /* The options with which later commands find those daemons. */
 #define SETUP_DAEMON_OPTIONS(s_)                                                                                              \
     {.name = "no-systemd", .text = "use the same setting as for `tercet init` or `tercet join`", .flag = &(s_)->no_systemd},  \
@@ -190,8 +189,6 @@ int setup_stop(const struct setup *s, const char *kind, uint32_t id);
 int setup_halt(const struct setup *s, const char *kind, uint32_t id); /* Unlike setup_stop(), it lets the daemon start at boot. */
 /* Returns true if the daemons are managed by systemd. */
 bool setup_systemd(const struct setup *s);
-/* Runs a program and returns its exit status, or -1 if it could not be run or was killed. @quiet discards its standard output. */
-int setup_run(const char *const *argv, bool quiet);
 /* The same for `tercet` with this host's configuration and the @words, which end with NULL. */
 int setup_tercet(const struct setup *s, const char *const *words, bool quiet);
 /* Returns the path of the Tercet program @name that was installed with this one. */

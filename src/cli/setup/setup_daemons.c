@@ -24,6 +24,7 @@
 #include "cli/setup/setup.h"
 #include "common/config/daemon.h"
 #include "common/host/helpers.h"
+#include "common/host/program.h"
 
 #define START_S 120 /* generous, because a daemon may first have to replay a long log */
 #define STOP_S 15
@@ -49,41 +50,6 @@ const char *setup_program(const char *name)
     return name;
 }
 
-/* Runs in the child: resets the signals, redirects the output, closes all other descriptors, and executes @argv. */
-static void become(const char *const *argv, int out, int err)
-{
-    sigset_t none;
-
-    sigemptyset(&none);
-    (void)sigprocmask(SIG_SETMASK, &none, NULL);
-    (void)signal(SIGPIPE, SIG_DFL);
-    if (out >= 0)
-        (void)dup2(out, STDOUT_FILENO);
-    if (err >= 0)
-        (void)dup2(err, STDERR_FILENO);
-    (void)close_range(3, ~0U, 0);
-    execvp(argv[0], (char *const *)(uintptr_t)argv);
-    _exit(127);
-}
-
-int setup_run(const char *const *argv, bool quiet)
-{
-    int status, out = quiet ? open("/dev/null", O_WRONLY | O_CLOEXEC) : -1;
-    pid_t pid;
-
-    fflush(NULL);
-    pid = fork();
-    if (pid == 0)
-        become(argv, out, -1);
-    close_fd(&out);
-    if (pid < 0)
-        return -1;
-    while (waitpid(pid, &status, 0) < 0)
-        if (errno != EINTR)
-            return -1;
-    return WIFEXITED(status) && WEXITSTATUS(status) != 127 ? WEXITSTATUS(status) : -1;
-}
-
 int setup_tercet(const struct setup *s, const char *const *words, bool quiet)
 {
     const char *argv[8] = {setup_program("tercet")};
@@ -94,7 +60,7 @@ int setup_tercet(const struct setup *s, const char *const *words, bool quiet)
         argv[n++] = *words;
     }
     argv[n] = cli_keep(tc_asprintf("--config=%s", s->conf));
-    return setup_run(argv, quiet);
+    return program_run(argv, quiet);
 }
 
 static const char *file_of(const struct setup *s, const char *kind, uint32_t id, const char *end)
@@ -208,7 +174,7 @@ static void become_daemon(const char *const *argv, const char *pid_file, int out
         _exit(127);
     (void)setsid();
     (void)dup2(null, STDIN_FILENO);
-    become(argv, out, out);
+    program_exec(argv, out, out);
 }
 
 static int start_plain(const struct setup *s, const char *kind, uint32_t id)
@@ -268,7 +234,7 @@ static int systemctl(const struct setup *s, const char *verb, const char *kind, 
     bool now = strcmp(verb, "stop") != 0;
     const char *const argv[] = {"systemctl", "--quiet", verb, now ? "--now" : unit, now ? unit : NULL, NULL};
 
-    if (setup_run(argv, false) == 0)
+    if (program_run(argv, false) == 0)
         return 0;
     return cli_fail(s->cli, FAIL_SYSTEM, "`systemctl %s%s %s` failed; check `journalctl -u %s -n 20`, then run this command again. If "
                     "Tercet's systemd units are not installed, use --no-systemd", verb, now ? " --now" : "", unit, unit);

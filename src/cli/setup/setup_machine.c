@@ -22,6 +22,7 @@
 
 #include "cli/setup/setup.h"
 #include "common/auth/own_key.h"
+#include "common/host/program.h"
 #include "storage/server/disk_info.h"
 
 #define CONNECT_MS 5000
@@ -103,7 +104,7 @@ int setup_begin(struct setup *s, struct context *c)
     s->json = c->json;
     s->conf = s->cli->config_path;
     if (!s->state)
-        s->state = SETUP_STATE;
+        s->state = STATE_DIR_DEFAULT;
     if (s->state[0] != '/' || s->conf[0] != '/')
         return cli_usage_error(s->cli, "--state and --config must be absolute paths");
     if (setup_systemd(s) && strcmp(s->conf, CONFIG_PATH_DEFAULT) != 0)
@@ -506,7 +507,7 @@ static bool units_have(const char *setting)
     static const char script[] = "values=$(systemctl show --value -p \"$0\" tercet-meta@1 tercet-storage@1 2>/dev/null) || exit 0; "
                                  "for value in $values; do [ \"$value\" = no ] || exit 0; done; exit 1";
 
-    return setup_run((const char *const[]){"sh", "-c", script, setting, NULL}, true) != 1;
+    return program_run((const char *const[]){"sh", "-c", script, setting, NULL}, true) != 1;
 }
 
 int setup_sandbox_check(const struct setup *s, const char *dir)

@@ -136,3 +136,6 @@ int cli_again_with_room(const struct cli *c, const char *dir);
 void cli_await_room(const char *dir);
 /* The same, but it gives up after @seconds, for a daemon that can start on a full disk and has to run in order to free space. */
 void cli_await_room_for(const char *dir, unsigned seconds);
+
+/* Takes over the allocated @text, which then lives as long as the command line does. */
+char *cli_keep(char *text);

@@ -85,3 +85,12 @@ int cli_time(const struct cli *c, const char *what, const char *text, unsigned f
         cli_note(c, "interpreting %s as %s", cli_quote(text), format_time(*ret, at));
     return 0;
 }
+
+char *cli_keep(char *text)
+{
+    static char **kept;
+    static size_t n;
+
+    kept = tc_realloc(kept, (n + 1) * sizeof *kept);
+    return kept[n++] = text;
+}

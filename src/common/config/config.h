@@ -19,6 +19,7 @@
 #define CONFIG_ZONE_MAX 63 /* bytes; the metadata servers store no more */
 #define CONFIG_PORT_META 7101 /* where a metadata member is looked for when only a host is named */
 #define CONFIG_PATH_DEFAULT "/etc/tercet/tercet.conf"
+#define STATE_DIR_DEFAULT "/var/lib/tercet"
 #define CONFIG_PATH_VARIABLE "TERCET_CONFIG" /* the environment variable that replaces the default */
 
 struct config_cluster {

@@ -230,7 +230,7 @@ char *config_text_members(char *text, const struct config *c, const struct confi
                           const char *state)
 {
     bool has_example = c->n_metas && !config_unresolved(c, "meta", c->metas[0].id, "data");
-    char *dir = state ? tc_strdup(state) : has_example ? dir_of(c->metas[0].data) : tc_strdup("/var/lib/tercet");
+    char *dir = state ? tc_strdup(state) : has_example ? dir_of(c->metas[0].data) : tc_strdup(STATE_DIR_DEFAULT);
 
     for (uint32_t i = 0; i < c->n_metas; i++) {
         bool stays = is_at(c->metas[i].endpoint, own);

@@ -13,7 +13,6 @@
 #include "common/config/config_text.h"
 #include "common/env/resolver.h"
 
-#define SYSTEM_STATE "/var/lib/tercet"
 #define SCHEME "tcp://"
 #define CLUSTER_KEY "\ncluster = "
 #define SERVERS_KEY "\nservers = "
@@ -84,12 +83,12 @@ static char *state_directory(void)
     const char *unit = getenv("STATE_DIRECTORY"), *xdg = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
 
     if (geteuid() == 0)
-        return tc_strdup(SYSTEM_STATE);
+        return tc_strdup(STATE_DIR_DEFAULT);
     if (unit && unit[0] == '/')
         return tc_asprintf("%.*s", (int)strcspn(unit, ":"), unit);
     if (xdg && xdg[0] == '/')
         return tc_asprintf("%s/tercet", xdg);
-    return home && home[0] == '/' ? tc_asprintf("%s/.local/state/tercet", home) : tc_strdup(SYSTEM_STATE);
+    return home && home[0] == '/' ? tc_asprintf("%s/.local/state/tercet", home) : tc_strdup(STATE_DIR_DEFAULT);
 }
 
 static char *path_in(const char *directory, const struct server_set *named)
@@ -140,7 +139,7 @@ static bool read_in(const char *directory, const struct server_set *named, struc
 bool known_servers_read(const struct server_set *named, struct known_servers *ret)
 {
     char *own = state_directory();
-    bool found = read_in(own, named, ret) || (strcmp(own, SYSTEM_STATE) != 0 && read_in(SYSTEM_STATE, named, ret));
+    bool found = read_in(own, named, ret) || (strcmp(own, STATE_DIR_DEFAULT) != 0 && read_in(STATE_DIR_DEFAULT, named, ret));
 
     free(own);
     return found;
