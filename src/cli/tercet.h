@@ -3,7 +3,6 @@
 #pragma once
 
 #include "cli/dispatch/command.h"
-#include "meta/fsm/restore_plan.h"
 
 #define TOOL_TIMEOUT_MS 15000
 #define STATUS_TIMEOUT_MS 2000
@@ -27,17 +26,6 @@ int meta_dump(struct context *c);
 /* cmd_tradeoffs.c, which `tercet explain --tradeoffs` runs too */
 extern bool tradeoffs_measure;
 int tradeoffs_run(struct context *c);
-/* newest_map.c */
-/* What the entry that restores @o says of the stores' map. Returns an exit status; the caller drops *@ret in any case. */
-int stores_map_for_restore(const struct cli *cli, struct fiber *f, const struct config *config, const struct older_state *o,
-                           struct buf **ret);
-/* The newest map that the storage nodes have, which is empty if none responds. The caller ends with map_free(). */
-struct map *stores_newest_map(struct fiber *f, const struct config *config, uint64_t cluster);
-/* cmd_meta_recover.c. Returns an exit status. */
-int meta_recover(const struct context *c, bool sure, enum placement placement);
-/* The same for `tercet recover`, which has made the checks, shown the plan and stopped the server. */
-int meta_recover_stopped(const struct context *c, const struct config_node *node);
-
 /* cmd_trash.c: "7d", "off" as seconds. Returns 0, or an exit status after printing the reason. */
 #define TRASH_DEFAULT 86400u /* of new filesystems */
 TC_MUST_CHECK int trash_keep_read(const struct cli *cli, const char *text, uint64_t *ret_seconds);

@@ -13,9 +13,9 @@
  */
 #pragma once
 
+#include "namespace/reserved_names.h"
 #include "pathfs/calls.h"
 
-#define PATHFS_PRIVATE ".tercet" /* the directory for temporary files */
 
 #define PATHFS_OUTSIDE TC_E_RANGE   /* A symbolic link or a ".." leads out of the root. */
 #define PATHFS_TOO_DEEP TC_E_DEADLK /* More than `create_max` directories are missing. */

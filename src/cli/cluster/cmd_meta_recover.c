@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "cli/cluster/recover.h"
+#include "cli/cluster/restore.h"
 #include "cli/cluster/running_servers.h"
 #include "cli/cluster/saved_metadata.h"
 #include "common/env/os_env.h"

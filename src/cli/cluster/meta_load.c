@@ -9,6 +9,7 @@
 #include <sodium.h>
 
 #include "cli/cluster/recover.h"
+#include "cli/cluster/restore.h"
 #include "cli/cluster/running_servers.h"
 #include "cli/cluster/saved_metadata.h"
 #include "common/base/le.h"

@@ -11,6 +11,7 @@
 
 #include <stdio.h>
 
+#include "cli/cluster/restore.h"
 #include "cli/tercet.h"
 #include "common/store/dump_file.h"
 

@@ -9,6 +9,7 @@
  */
 #include <stdio.h>
 
+#include "cli/cluster/restore.h"
 #include "cli/cluster/saved_metadata.h"
 #include "meta/replica/replica.h"
 

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "cli/cluster/recover.h"
+#include "cli/cluster/restore.h"
 #include "common/config/daemon.h"
 #include "common/host/atomic_file.h"
 

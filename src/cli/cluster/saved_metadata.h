@@ -10,6 +10,7 @@
 #pragma once
 
 #include "cli/cluster/meta_load.h"
+#include "cli/cluster/restore.h"
 #include "meta/fsm/fsm_recovery.h"
 
 struct saved_node {

@@ -18,7 +18,6 @@
 #include "cli/tercet.h"
 #include "cli/user_name.h"
 #include "common/wire/schedule.h"
-#include "meta/fsm/fsm.h"
 #include "namespace/mirror_name.h"
 
 #define ESTIMATE_WAIT_MS 10000u /* After that, the list shows the previous estimate. */

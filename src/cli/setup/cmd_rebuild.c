@@ -15,6 +15,7 @@
 #include <inttypes.h>
 
 #include "cli/cluster/recover.h"
+#include "cli/cluster/restore.h"
 #include "cli/cluster/running_servers.h"
 #include "cli/setup/rebuild.h"
 

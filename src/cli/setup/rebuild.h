@@ -9,6 +9,7 @@
 
 #include <limits.h>
 
+#include "cli/cluster/restore.h"
 #include "cli/cluster/saved_metadata.h"
 #include "cli/setup/setup.h"
 #include "storage/server/disk_info.h"

@@ -7,6 +7,7 @@
  * then counts the placement groups with too many missing disks to be sure where their data is, and rebuild_fetch_head() reads the header of
  * a backup, which has the cluster's name. Nothing here changes anything.
  */
+#include "cli/cluster/restore.h"
 #include "cli/setup/rebuild.h"
 #include "common/wire/narrowed_sets.h"
 #include "common/wire/recovery.h"

@@ -39,6 +39,7 @@ static inline bool ino_is_view(uint64_t ino)
 /* An inode's number is one of the counter of all inodes, and above it the share that the inode is of (PROTOCOL 12.5); 0: none. */
 #define INO_SHARE_SHIFT 44
 #define SHARES_MAX 4095u
+#define FSM_SNAPSHOTS_MAX 4095u /* at a time */
 #define HORIZON_MAX 17 /* 16, and one that size recovery may add (PROTOCOL 3.6) */
 #define HORIZON_ROOM 32 /* what an inode can hold, because several recoveries in a row may add more; the size of every buffer */
 

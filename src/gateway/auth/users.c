@@ -7,7 +7,7 @@
 #include <strings.h>
 
 #include "common/base/input.h"
-#include "pathfs/resolve.h"
+#include "namespace/reserved_names.h"
 
 #define BLANKS " \t"
 #define SYNTAX "expected NAME:HASH[:ROLE[:UID:GID][:DIRECTORY]]"

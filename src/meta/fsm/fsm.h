@@ -266,7 +266,6 @@ bool fsm_trash_holds(struct fsm *f, uint64_t dir, bool *ret_hidden);
 
 /* ---- snapshots (PROTOCOL 13) ---- */
 
-#define FSM_SNAPSHOTS_MAX 4095u /* at a time */
 #define FSM_STATES_COPY_MAX 2048u /* states of one file at which copies stop sharing */
 #define FSM_STATES_MAX 3072u      /* the rest is reserved for cloned trees and previous versions */
 #define FSM_VERSIONS_MAX 200u     /* previous versions of one file in the trash */

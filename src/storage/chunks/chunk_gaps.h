@@ -6,8 +6,8 @@
 #pragma once
 
 #include "storage/chunks/chunk_store.h"
+#include "storage/server/file_names.h"
 
-#define INDEX_SALVAGE_DIR "kv-corrupt" /* the old index, next to the new one while it is being salvaged */
 #define INDEX_PACKED_BLOCKS 16u        /* Only the first blocks of a chunk can have their data in the index. */
 
 struct chunk_span {

@@ -14,7 +14,7 @@
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/store/space_reserve.h"
-#include "storage/chunks/chunk_gaps.h"
+#include "storage/server/file_names.h"
 
 #define HALF_PREFIX "store-"
 #define COPY_BYTES (1u << 20)

@@ -4,9 +4,11 @@
 
 #include <stdio.h>
 
+#include "common/env/vfs_tree.h"
 #include "common/store/dump_file.h"
 #include "storage/server/backup_files.h"
-#include "storage/server/server_int.h"
+#include "storage/server/device_pair.h"
+#include "storage/server/file_names.h"
 
 static int peek(struct vfs *vfs, const char *dir, const char *name, struct buf **ret)
 {

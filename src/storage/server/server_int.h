@@ -49,6 +49,7 @@
 #include "storage/server/device_pair.h"
 #include "storage/repair/pace.h"
 #include "common/fiber/call.h"
+#include "storage/server/file_names.h"
 #include "storage/server/server.h"
 
 #define REQUESTS_MAX 4096              /* taken in and not answered */
@@ -325,7 +326,6 @@ struct status_storage_stats counts_status(struct storage_server *s);
 void counts_tick(struct storage_server *s);
 
 /* server_aside.c */
-#define DAMAGED_MARK "damaged"
 /* If marked, or @damaged: all files out of the way. */
 TC_MUST_CHECK int aside_put(struct storage_server *s, bool damaged);
 /* Leaves the corrupt files in place, and makes the directory s->standby for the identity and the chunk store. */
@@ -358,7 +358,6 @@ void disk_kind_open(struct storage_server *s); /* blocking */
 void handle_disk_kind(struct request *q);
 
 /* server_failing.c */
-#define DISK_ERROR_MARK "disk-error" /* name of a file in the directory */
 TC_MUST_CHECK int failing_load(struct storage_server *s);
 void failing_mark(struct storage_server *s, const char *why); /* blocking: the process ends */
 
