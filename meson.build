@@ -70,6 +70,7 @@ src_inc = include_directories('src')
 # Lower rooms first: each directory is a static library that links only what it may use.
 subdir('src/common')
 subdir('src/namespace')
+subdir('src/control')
 subdir('src/raft')
 subdir('src/meta')
 subdir('src/storage')

@@ -16,9 +16,9 @@
 #include <unistd.h>
 
 #include "cli/mount/mount_cluster.h"
-#include "cli/mount/mount_path.h"
 #include "cli/tercet.h"
 #include "common/auth/own_key.h"
+#include "control/mount_path.h"
 
 #define KEY_TRIAL_MS 3000
 

@@ -40,6 +40,7 @@ common_sources = files(
   'config/config_value.c',
   'config/daemon.c',
   'config/failure.c',
+  'config/progress.c',
   'config/reachability.c',
   'config/supervisor.c',
   'env/chunk_pool.c',

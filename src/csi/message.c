@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fuse/control.h"
+#include "control/control.h"
 
 int message_send(int dir, uint16_t type, const void *req, void *res)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends a request to the metadata servers through a directory of a mount (fuse/control.h). */
+/* Sends a request to the metadata servers through a directory of a mount (control/control.h). */
 #pragma once
 
 #include "common/wire/schema.h"

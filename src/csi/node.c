@@ -17,6 +17,7 @@
 
 #include "common/base/log.h"
 #include "common/config/cli.h"
+#include "control/control.h"
 #include "csi/capability.h"
 #include "csi/group.h"
 #include "csi/ids.h"
@@ -25,7 +26,6 @@
 #include "csi/sharing.h"
 #include "csi/static.h"
 #include "csi/volume.h"
-#include "fuse/control.h"
 
 #define RELEASE_TIMEOUT_SHARE 6 /* A pod can be removed without the release, which the sweep then makes. */
 

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "common/host/mountinfo.h"
-#include "fuse/control.h"
+#include "control/control.h"
 
 static _Atomic bool *was_fenced; /* shared with the children */
 

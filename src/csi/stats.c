@@ -13,7 +13,7 @@
 #include "csi/node.h"
 #include "csi/root.h"
 #include "csi/volume.h"
-#include "fuse/control.h"
+#include "control/control.h"
 
 #define STATS_TIMEOUT_SHARE 6 /* The kubelet asks about every volume once a minute, and only a few calls run at a time. */
 

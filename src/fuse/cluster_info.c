@@ -9,7 +9,7 @@
 #include "client/unsaved.h"
 #include "common/auth/own_key.h"
 #include "common/config/config.h"
-#include "fuse/control.h"
+#include "control/control.h"
 #include "fuse/requests.h"
 #include "fuse/mount_record.h"
 

@@ -13,7 +13,7 @@
  */
 #pragma once
 
-#include "fuse/control.h"
+#include "control/control.h"
 #include "fuse/fuse_internal.h"
 #include "namespace/lineage.h"
 

@@ -19,7 +19,7 @@
 #include "fuse/bucket_versions.h"
 #include "fuse/caller.h"
 #include "fuse/confine.h"
-#include "fuse/control.h"
+#include "control/control.h"
 #include "fuse/location.h"
 #include "fuse/supervise.h"
 #include "fuse/mount_record.h"

@@ -14,7 +14,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "fuse/control.h"
+#include "control/control.h"
 #include "fuse/supervise.h"
 
 #define PIDS (1 << 22) /* the kernel's upper limit */

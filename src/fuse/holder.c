@@ -27,7 +27,7 @@
 
 #include "common/base/log.h"
 #include "common/host/mountinfo.h"
-#include "fuse/control.h"
+#include "control/control.h"
 #include "fuse/held_mount.h"
 #include "fuse/upgrade_check.h"
 

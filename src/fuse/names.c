@@ -10,9 +10,9 @@
 #include <sys/stat.h>
 
 #include "client/mapped_stores.h"
+#include "control/control.h"
 #include "fuse/caller.h"
 #include "fuse/confine.h"
-#include "fuse/control.h"
 #include "fuse/dentry_expiry.h"
 #include "fuse/guarded_ops.h"
 #include "fuse/page_writeback.h"

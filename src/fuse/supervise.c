@@ -28,7 +28,7 @@
 #include "common/base/log.h"
 #include "common/host/takeover_memory.h"
 #include "common/host/mountinfo.h"
-#include "fuse/control.h"
+#include "control/control.h"
 #include "fuse/held_mount.h"
 
 #define FOLLOWS "TERCET_FOLLOWS" /* in the environment of a daemon that takes over */

@@ -30,7 +30,7 @@ LAYERS = {
     'csi': {'csi', 'common'},
 }
 # The command also speaks to mounts, writes the gateway's users file, and works on the servers' directories.
-CLI_TOO = {'fuse/control.h', 'gateway/auth/session.h', 'meta/fsm/fsm.h', 'meta/fsm/fsm_recovery.h', 'meta/fsm/restore_plan.h',
+CLI_TOO = {'control/control.h', 'gateway/auth/session.h', 'meta/fsm/fsm.h', 'meta/fsm/fsm_recovery.h', 'meta/fsm/restore_plan.h',
            'meta/fsm/fsm_replication.h',
            'meta/replica/kv_dump.h', 'meta/replica/replica.h',
            'storage/server/disk_info.h'}
@@ -131,7 +131,7 @@ def check_layers(path, text):
             continue
         target = m.group(1)
         top = target.split('/')[0] if '/' in target else room
-        if top not in LAYERS[room] and not (room == 'cli' and target in CLI_TOO) and (room, target) != ('csi', 'fuse/control.h'):
+        if top not in LAYERS[room] and not (room == 'cli' and target in CLI_TOO) and (room, target) != ('csi', 'control/control.h'):
             complain('layers', f'{path}:{n}', f'src/{room} may not include {target}')
         folder = os.path.dirname(path)
         if PRIVATE.search(target) and '/' in target and 'src/' + os.path.dirname(target) != folder and target not in PRIVATE_TOO.get(folder, ()):

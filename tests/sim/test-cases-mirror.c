@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "client/block_versions.h"
+#include "common/wire/block_versions.h"
 #include "common/wire/snapshot_diff.h"
 #include "sim/scene.h"
 #include "unit/seed-offset.h"

@@ -8,8 +8,8 @@
 #include <stdio.h>
 
 #include "cli/cluster/data.h"
-#include "cli/mount/mount_request.h"
 #include "cli/tercet.h"
+#include "control/mount_request.h"
 
 #define AFTER_DEFAULT_S 86400U
 #define AFTER_MAX_S (UINT64_C(36500) * 86400)

@@ -10,8 +10,8 @@
 #include "admin/report.h"
 #include "cli/cluster/cmd_class.h"
 #include "cli/cluster/data.h"
-#include "cli/mount/mount_request.h"
 #include "cli/tercet.h"
+#include "control/mount_request.h"
 
 enum { CHUNKS_MAX = 4096 }; /* keeps the command quick */
 

@@ -4,7 +4,7 @@
 
 #include "admin/class_outlook.h"
 #include "cli/cluster/cmd_class.h"
-#include "cli/progress.h"
+#include "common/config/progress.h"
 
 enum { POLL_MS = 500, PROGRESS_TEXT = 128 };
 

@@ -10,7 +10,7 @@
 #include "cli/cluster/cmd_class.h"
 #include "cli/cluster/cmd_damaged.h"
 #include "cli/cluster/recover.h"
-#include "cli/progress.h"
+#include "common/config/progress.h"
 #include "common/status/holder_sets.h"
 
 enum { POLL_MS = 250, PATIENCE_MS = 30000 }; /* A node retries its handover at least every 16 seconds. */

@@ -11,7 +11,7 @@
 
 #include "admin/report.h"
 #include "cli/cluster/path_walk.h"
-#include "cli/progress.h"
+#include "common/config/progress.h"
 
 /* @c takes over d->query. */
 static void walk(struct context *d, struct replica_walk *c)

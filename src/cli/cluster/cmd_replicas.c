@@ -10,8 +10,8 @@
 #include <stdio.h>
 
 #include "admin/status_documents.h"
-#include "cli/progress.h"
 #include "cli/tercet.h"
+#include "common/config/progress.h"
 #include "common/wire/replication.h"
 
 #define POLL_MS 250

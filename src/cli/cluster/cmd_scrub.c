@@ -11,7 +11,7 @@
 #include "admin/scrub.h"
 #include "cli/cluster/path_walk.h"
 #include "cli/cluster/scrub_path.h"
-#include "cli/progress.h"
+#include "common/config/progress.h"
 
 #define SILENT_MAX 4     /* times that a store which does not answer is asked again */
 

@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "cli/cluster/data.h"
-#include "cli/mount/mount_path.h"
-#include "fuse/control.h"
+#include "control/control.h"
+#include "control/mount_path.h"
 
 #define CLUSTER_CHECK_MS 3000
 

@@ -18,9 +18,9 @@
 #include <unistd.h>
 
 #include "cli/mount/mount_cluster.h"
-#include "cli/mount/mount_path.h"
 #include "common/host/helpers.h"
-#include "fuse/control.h"
+#include "control/control.h"
+#include "control/mount_path.h"
 
 #define MOUNT_WAIT_S 10
 

@@ -7,9 +7,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "cli/mount/mount_path.h"
-#include "cli/progress.h"
+#include "common/config/progress.h"
 #include "common/host/tree_walk.h"
+#include "control/mount_path.h"
 #include "namespace/version_id.h"
 
 #define PRINTED_MAX 20U /* of the paths that were left out */

@@ -14,7 +14,7 @@
 
 #include "admin/scrub.h"
 #include "cli/cluster/path_walk.h"
-#include "cli/progress.h"
+#include "common/config/progress.h"
 #include "common/host/helpers.h"
 #include "common/wire/damage.h"
 

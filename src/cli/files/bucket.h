@@ -5,9 +5,9 @@
  */
 #pragma once
 
-#include "cli/mount/mount_request.h"
 #include "cli/tercet.h"
 #include "common/wire/versioning.h"
+#include "control/mount_request.h"
 
 /* ---- bucket_rows.c ---- */
 

@@ -18,7 +18,7 @@
 #include "cli/files/restore_limits.h"
 #include "cli/files/trash.h"
 #include "cli/files/version_copy.h"
-#include "cli/progress.h"
+#include "common/config/progress.h"
 #include "common/host/tree_walk.h"
 #include "namespace/versions.h"
 

@@ -23,7 +23,7 @@
 #include "cli/cluster/data.h"
 #include "cli/files/protection.h"
 #include "cli/files/version_copy.h"
-#include "cli/progress.h"
+#include "common/config/progress.h"
 #include "common/host/tree_walk.h"
 
 struct clone {

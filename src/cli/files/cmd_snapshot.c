@@ -15,8 +15,8 @@
 
 #include "cli/cluster/data.h"
 #include "cli/files/cmd_snapshot.h"
-#include "cli/mount/snapshot_lock.h"
 #include "cli/tercet.h"
+#include "control/snapshot_lock.h"
 #include "namespace/mirror_name.h"
 
 struct snapshot_options snapshot_options;

@@ -14,10 +14,10 @@
 
 #include "cli/cluster/data.h"
 #include "cli/files/cmd_snapshot.h"
-#include "cli/mount/snapshot_lock.h"
 #include "cli/tercet.h"
 #include "cli/user_name.h"
 #include "common/wire/schedule.h"
+#include "control/snapshot_lock.h"
 #include "namespace/mirror_name.h"
 
 #define ESTIMATE_WAIT_MS 10000u /* After that, the list shows the previous estimate. */

@@ -8,7 +8,7 @@
 
 #include "cli/files/cmd_snapshot.h"
 #include "cli/mirror/diff.h"
-#include "cli/mount/mount_path.h"
+#include "control/mount_path.h"
 
 struct change {
     const char *kind;

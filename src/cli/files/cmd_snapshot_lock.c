@@ -3,8 +3,8 @@
 #include <fcntl.h>
 
 #include "cli/files/cmd_snapshot.h"
-#include "cli/mount/snapshot_lock.h"
 #include "cli/tercet.h"
+#include "control/snapshot_lock.h"
 
 static uint32_t chosen_mode(void)
 {

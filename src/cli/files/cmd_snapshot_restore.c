@@ -15,11 +15,11 @@
 #include "cli/files/cmd_snapshot.h"
 #include "cli/files/dir_access.h"
 #include "cli/files/rollback.h"
-#include "cli/mount/mount_path.h"
-#include "cli/mount/mount_request.h"
 #include "cli/tercet.h"
 #include "common/host/helpers.h"
-#include "fuse/control.h"
+#include "control/control.h"
+#include "control/mount_path.h"
+#include "control/mount_request.h"
 
 struct restore {
     struct cli *cli;

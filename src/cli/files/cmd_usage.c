@@ -10,8 +10,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "cli/mount/mount_request.h"
 #include "cli/tercet.h"
+#include "control/mount_request.h"
 
 int usage_ask(struct context *c, const char *dir, const struct usage_req *req, struct usage_res *res)
 {

@@ -8,8 +8,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "cli/mount/mount_request.h"
 #include "cli/tercet.h"
+#include "control/mount_request.h"
 #include "namespace/acl.h"
 
 static bool access_read(const char *path, struct dir_access *out)

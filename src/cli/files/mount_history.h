@@ -5,8 +5,8 @@
 #include <limits.h>
 
 #include "cli/files/restore_limits.h"
-#include "cli/mount/mount_request.h"
 #include "cli/tercet.h"
+#include "control/mount_request.h"
 #include "namespace/history.h"
 
 /* Set the first two members and zero the rest. */

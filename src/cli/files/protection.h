@@ -5,10 +5,10 @@
  */
 #pragma once
 
-#include "cli/mount/mount_request.h"
 #include "cli/tercet.h"
 #include "common/wire/retention.h"
 #include "common/wire/versioning.h"
+#include "control/mount_request.h"
 
 /* The zero value is an ordinary directory. */
 struct protection {

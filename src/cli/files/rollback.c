@@ -21,7 +21,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/progress.h"
+#include "common/config/progress.h"
 #include "namespace/journal_rule.h"
 
 #define PASSES_MAX 8

@@ -13,9 +13,9 @@
 #include "cli/files/protection.h"
 #include "cli/files/rollback.h"
 #include "cli/files/version_copy.h"
-#include "cli/mount/mount_request.h"
 #include "cli/tercet.h"
 #include "common/host/tree_walk.h"
+#include "control/mount_request.h"
 
 /* What a rollback knows about a live directory. */
 struct place_notes {

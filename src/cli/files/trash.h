@@ -9,8 +9,8 @@
  */
 #pragma once
 
-#include "cli/mount/mount_request.h"
 #include "cli/tercet.h"
+#include "control/mount_request.h"
 
 #define HIDDEN_REASON "its directories were more private when it was deleted"
 #define HIDDEN_ADVICE HIDDEN_REASON "; restrict them again, or use --to=PLACE, which may be the same path"

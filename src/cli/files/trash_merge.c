@@ -24,8 +24,8 @@
 
 #include "cli/files/restore_limits.h"
 #include "cli/files/trash.h"
-#include "cli/progress.h"
 #include "common/base/json_any.h"
+#include "common/config/progress.h"
 #include "common/host/tree_walk.h"
 #include "namespace/trash_rule.h"
 

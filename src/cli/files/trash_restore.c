@@ -18,7 +18,7 @@
 #include "cli/files/bucket.h"
 #include "cli/files/restore_limits.h"
 #include "cli/files/trash.h"
-#include "cli/progress.h"
+#include "common/config/progress.h"
 
 struct restoring {
     struct trash *t;

@@ -15,8 +15,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "cli/mount/mount_path.h"
-#include "fuse/control.h"
+#include "control/control.h"
+#include "control/mount_path.h"
 #include "namespace/trash_rule.h"
 #include "namespace/xattr_cache.h"
 

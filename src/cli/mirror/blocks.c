@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "common/wire/schema.h"
-#include "fuse/control.h"
+#include "control/control.h"
 
 #define WINDOW_MAX ((uint64_t)TC_VERSIONS_CHUNKS * BLOCKS_PER_CHUNK)
 #define RANGE_MAX (UINT64_C(64) << 20) /* Data starts to flow before the end of a long range is known. */

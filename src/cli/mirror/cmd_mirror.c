@@ -16,8 +16,8 @@
 #include "cli/mirror/outcome.h"
 #include "cli/mirror/sender.h"
 #include "cli/mirror/settings_restore.h"
-#include "cli/progress.h"
 #include "cli/tercet.h"
+#include "common/config/progress.h"
 
 #define INTERVAL_DEFAULT_S 3600u
 #define INTERVAL_MAX_S (UINT64_C(366) * 86400)

@@ -14,9 +14,9 @@
 
 #include "cli/mirror/document.h"
 #include "cli/mirror/skipped.h"
-#include "cli/mount/mount_path.h"
 #include "common/base/json_any.h"
-#include "fuse/control.h"
+#include "control/control.h"
+#include "control/mount_path.h"
 
 #define STATUS_FILE "status.json"
 #define STATUS_FORMAT 1

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Locks the snapshots that the receiver of a mirror takes on Tercet, and refuses a destination where that or a run cannot work. */
 #include "cli/mirror/destination.h"
-#include "cli/mount/snapshot_lock.h"
 #include "common/wire/retention.h"
+#include "control/snapshot_lock.h"
 
 static struct snapshot_lock lock_of(const struct destination *d, const char *name)
 {

@@ -12,9 +12,9 @@
 #include <unistd.h>
 
 #include "cli/mirror/destination.h"
-#include "cli/mount/mount_request.h"
 #include "common/host/program.h"
 #include "common/wire/schedule.h"
+#include "control/mount_request.h"
 #include "namespace/acl.h"
 
 #define SCRATCH "scratch"        /* in state/new, where all other names are numbers */

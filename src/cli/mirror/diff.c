@@ -10,7 +10,7 @@
 
 #include "cli/mirror/blocks.h"
 #include "cli/mirror/diff_int.h"
-#include "cli/progress.h"
+#include "common/config/progress.h"
 
 /* ---- collecting ---- */
 

@@ -8,7 +8,7 @@
  * trash retention, a storage class or their own keys.
  */
 #include "cli/mirror/diff_int.h"
-#include "cli/mount/mount_request.h"
+#include "control/mount_request.h"
 
 struct index {
     struct diff *d;

@@ -7,8 +7,8 @@
 #include <time.h>
 
 #include "cli/mirror/sender.h"
-#include "cli/mount/mount_request.h"
 #include "common/base/json_any.h"
+#include "control/mount_request.h"
 
 /* ---- the mirrored directory ---- */
 

@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "cli/mirror/sender.h"
-#include "cli/mount/mount_request.h"
 #include "common/base/text.h"
+#include "control/mount_request.h"
 #include "namespace/mirror_name.h"
 
 bool directory_identify(const char *path, struct directory_id *ret)

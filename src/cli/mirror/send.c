@@ -13,7 +13,7 @@
 #include "cli/mirror/blocks.h"
 #include "cli/mirror/diff.h"
 #include "cli/mirror/sender.h"
-#include "cli/progress.h"
+#include "common/config/progress.h"
 
 #define NOTES_MAX 100u /* A run names this many skipped files besides the first. A verification lists all. */
 

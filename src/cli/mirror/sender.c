@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "cli/mount/mount_request.h"
+#include "control/mount_request.h"
 #include "namespace/mirror_name.h"
 
 /* ---- the source ---- */

@@ -13,8 +13,8 @@
 #include "cli/mirror/document.h"
 #include "cli/mirror/settings.h"
 #include "cli/mount/mount_cluster.h"
-#include "cli/mount/mount_request.h"
 #include "common/wire/class_admin.h"
+#include "control/mount_request.h"
 
 /* JSON has no place for arbitrary bytes, so those and '%' are written as %XX. */
 static char *path_decode(const char *text)

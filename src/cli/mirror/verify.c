@@ -11,7 +11,7 @@
 #include "cli/mirror/sender.h"
 #include "cli/mirror/skipped.h"
 #include "cli/mirror/verify_scan.h"
-#include "cli/progress.h"
+#include "common/config/progress.h"
 #include "common/wire/schema.h"
 
 /* The first entry of a file with several links. */

@@ -23,7 +23,7 @@
 #include "common/config/daemon.h"
 #include "common/host/mountinfo.h"
 #include "common/host/program.h"
-#include "fuse/control.h"
+#include "control/control.h"
 
 #define FSTAB "/etc/fstab"
 #define PING_RETRIES 2 /* A working mount may stall for a few seconds, as during an election. */

@@ -21,7 +21,7 @@
 #include "cli/mount/mount_table.h"
 #include "cli/tercet.h"
 #include "common/host/mountinfo.h"
-#include "fuse/control.h"
+#include "control/control.h"
 
 #define UNMOUNT_NS (2 * NS_PER_S) /* for this step, whatever the one before took */
 #define CLEAN_NS (3 * NS_PER_S)   /* for the flush of a mount that has nothing to write, which still needs the servers */

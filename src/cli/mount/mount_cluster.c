@@ -16,7 +16,7 @@
 #include "common/auth/keyfile.h"
 #include "common/config/config.h"
 #include "common/host/mountinfo.h"
-#include "fuse/control.h"
+#include "control/control.h"
 
 #define PATIENCE_S 3
 

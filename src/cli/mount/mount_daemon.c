@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "cli/mount/mount_table.h"
-#include "fuse/control.h"
+#include "control/control.h"
 
 #define INFO_EXIT (1u << 3) /* PIDFD_INFO_EXIT, since Linux 6.15 */
 #define KILL_MS 2000

@@ -15,7 +15,7 @@
 #include "cli/mount/mount_table.h"
 #include "common/base/build.h"
 #include "common/host/mountinfo.h"
-#include "fuse/control.h"
+#include "control/control.h"
 
 #define WAIT_NS (60 * NS_PER_S)
 #define ATTEMPTS 3

@@ -18,11 +18,11 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cli/mount/mount_path.h"
 #include "cli/tercet.h"
 #include "cli/terminal.h"
 #include "common/base/input.h"
 #include "common/host/atomic_file.h"
+#include "control/mount_path.h"
 #include "gateway/auth/session.h"
 
 #define GATEWAY_GROUP "tercet-gateway" /* the group that the gateway's systemd unit runs as */

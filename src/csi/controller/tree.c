@@ -13,9 +13,9 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "control/control.h"
 #include "csi/ids.h"
 #include "csi/root.h"
-#include "fuse/control.h"
 
 /* The cleanup job and most calls hold a lock for milliseconds. Waiting much longer would outlast the sidecars' deadline of 10 seconds. */
 #define LOCK_WAIT_MS 3000

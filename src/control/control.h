@@ -12,7 +12,7 @@
 #include <string.h>
 #include <sys/ioctl.h>
 
-#include "client/block_versions.h"
+#include "common/wire/block_versions.h"
 
 /*
  * A read-only attribute of every file, which listxattr(2) omits: the metadata servers (with commas), the path of the configuration (may be

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Sends a request about the trash, snapshots, clones or usage to the metadata cluster through a mounted directory. The request is an ioctl
- * (fuse/control.h) that the mount forwards with the permissions of the calling user, so the command needs no key or configuration.
+ * (control/control.h) that the mount forwards with the permissions of the calling user, so the command needs no key or configuration.
  */
 #pragma once
 
-#include "cli/mount/mount_path.h"
 #include "common/config/cli.h"
 #include "common/host/helpers.h"
 #include "common/wire/schedule.h"
-#include "fuse/control.h"
+#include "control/control.h"
+#include "control/mount_path.h"
 
 /*
  * Sends @req, a message of the given @type, through the directory @fd. Returns 0 with the reply in @res, which is valid until the next

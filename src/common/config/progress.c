@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Shows one self-replacing line of progress on a terminal (see progress.h). */
-#include "cli/progress.h"
+#include "common/config/progress.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -2,8 +2,8 @@
 /* Locks snapshots through a mount and describes their locks (PROTOCOL 13.23), for `tercet snapshot` and the receiver of a mirror. */
 #pragma once
 
-#include "cli/mount/mount_request.h"
 #include "common/base/json_any.h"
+#include "control/mount_request.h"
 
 /*
  * Applies @lock to a snapshot of the directory @fd or, unless @schedule is NULL, sets that schedule with it. Returns like mount_request(),

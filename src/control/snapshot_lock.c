@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements snapshot_lock.h. */
-#include "cli/mount/snapshot_lock.h"
+#include "control/snapshot_lock.h"
 
 #include <errno.h>
 

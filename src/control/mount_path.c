@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks that paths and descriptors are on a Tercet mount, and builds the paths of snapshots (see mount_path.h). */
-#include "cli/mount/mount_path.h"
+#include "control/mount_path.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,7 +13,7 @@
 
 #include "common/host/mountinfo.h"
 #include "common/wire/schema.h"
-#include "fuse/control.h"
+#include "control/control.h"
 
 /* The mount table is consulted first, so that a foreign filesystem receives none of our ioctls. A chroot may lack the table. */
 bool mount_has_fd(int fd)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Passes metadata requests to a mount through an ioctl, and explains their failures (see mount_request.h). */
-#include "cli/mount/mount_request.h"
+#include "control/mount_request.h"
 
 #include <errno.h>
 #include <fcntl.h>
