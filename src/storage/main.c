@@ -19,8 +19,8 @@
 #include "common/status/disk_monitor.h"
 #include "common/store/space_reserve.h"
 #include "common/wire/map.h"
+#include "datadir/disk_info.h"
 #include "storage/main_rescue.h"
-#include "storage/server/disk_info.h"
 #include "storage/server/server.h"
 
 #define LAST_WORD_US 100000 /* for what was sent last to leave: the leader is told that the disk fails */

@@ -10,8 +10,8 @@
 #include "common/env/os_env.h"
 #include "common/env/vfs_tree.h"
 #include "common/store/space_reserve.h"
+#include "datadir/identity.h"
 #include "storage/rescue/rescue.h"
-#include "storage/server/identity.h"
 
 #define REMOVED_VARIABLE "TERCET_NODE_REMOVED"
 #define FILES_OPEN 64 /* A rescue reads each chunk file once at most. */

@@ -39,13 +39,7 @@ storage_lib = static_library('tc_storage', files(
   'chunks/span_list.c',
   'chunks/fragment_rows.c',
   'chunks/fragment_store.c',
-  'server/backup_files.c',
   'server/backup_space.c',
-  'server/shipped_log_files.c',
-  'server/disk_info.c',
-  'server/durable.c',
-  'server/device_pair.c',
-  'server/identity.c',
   'repair/compare_digests.c',
   'repair/compare_recent.c',
   'repair/copy_batch.c',
@@ -126,6 +120,6 @@ storage_lib = static_library('tc_storage', files(
   'stripes/removed_layouts.c',
   'stripes/stripe_need.c',
   'stripes/stripes.c',
-), client_only ? [] : files('stripes/stripe_codec.c'), dependencies: [common_dep, status_dep, isal_dep, zstd_dep])
-storage_dep = declare_dependency(link_with: storage_lib, include_directories: src_inc, dependencies: [common_dep, status_dep])
+), client_only ? [] : files('stripes/stripe_codec.c'), dependencies: [common_dep, datadir_dep, status_dep, isal_dep, zstd_dep])
+storage_dep = declare_dependency(link_with: storage_lib, include_directories: src_inc, dependencies: [common_dep, datadir_dep, status_dep])
 

@@ -33,7 +33,7 @@ LAYERS = {
 CLI_TOO = {'control/control.h', 'gateway/auth/session.h', 'meta/fsm/fsm.h', 'meta/fsm/fsm_recovery.h', 'meta/fsm/restore_plan.h',
            'meta/fsm/fsm_replication.h',
            'meta/replica/kv_dump.h', 'meta/replica/replica.h',
-           'storage/server/disk_info.h'}
+           'datadir/disk_info.h'}
 # What the files of one folder share among themselves. Others include its other headers.
 PRIVATE = re.compile(r'_(int|internal|impl)\.h$')
 # Repair and striping are work of the storage server, on its state.

@@ -5,9 +5,9 @@
  */
 #pragma once
 
+#include "datadir/backup_files.h"
+#include "datadir/shipped_log_files.h"
 #include "sim/cluster.h"
-#include "storage/server/backup_files.h"
-#include "storage/server/shipped_log_files.h"
 
 #define BACKUPS "store/" BACKUP_DIR
 #define SHIPPED "store/" LOG_DIR

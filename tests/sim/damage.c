@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/store/journal_internal.h"
-#include "storage/server/identity.h"
+#include "datadir/identity.h"
 
 enum { NAMES = 64, PATH = 160 };
 

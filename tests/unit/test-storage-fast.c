@@ -6,9 +6,9 @@
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
 #include "common/store/space_reserve.h"
+#include "datadir/identity.h"
 #include "storage-world.h"
 #include "storage/chunks/chunk_store.h"
-#include "storage/server/identity.h"
 
 #define MIB (UINT64_C(1) << 20)
 

@@ -10,8 +10,8 @@
 #include "common/base/log.h"
 #include "common/env/os_env.h"
 #include "common/store/aside.h"
+#include "datadir/durable.h"
 #include "storage-world.h"
-#include "storage/server/durable.h"
 #include "storage/server/server_int.h"
 
 static const int first_three[] = {1, 2, 3, 0};

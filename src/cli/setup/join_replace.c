@@ -16,7 +16,7 @@
 
 #include "admin/status_documents.h"
 #include "cli/setup/join.h"
-#include "storage/server/disk_info.h"
+#include "datadir/disk_info.h"
 
 #define DYING_NS (10 * NS_PER_S) /* a host that has just failed still counts as up */
 #define STALLED_NS (60 * NS_PER_S)

@@ -6,7 +6,7 @@
  *
  *   checks ──► stop the node ──► change the configuration ──► start the node ──► wait until it is up
  *
- * The node itself moves the files when it starts (storage/server/device_pair.h), so an interruption of this command cannot harm them.
+ * The node itself moves the files when it starts (datadir/device_pair.h), so an interruption of this command cannot harm them.
  */
 #include <inttypes.h>
 #include <libgen.h>
@@ -17,7 +17,7 @@
 #include "cli/setup/join.h"
 #include "common/host/block_device.h"
 #include "common/store/space_reserve.h"
-#include "storage/server/disk_info.h"
+#include "datadir/disk_info.h"
 
 #define UNCHANGED "; nothing was changed"
 #define AWAIT_NS (60 * NS_PER_S)

@@ -22,7 +22,7 @@
 #include "common/base/units.h"
 #include "common/config/config_value.h"
 #include "common/store/space_marks.h"
-#include "storage/server/disk_info.h"
+#include "datadir/disk_info.h"
 
 #define UNCHANGED "; nothing was changed"
 #define AWAIT_NS (60 * NS_PER_S)

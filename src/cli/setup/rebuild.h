@@ -12,7 +12,7 @@
 #include "cli/cluster/restore.h"
 #include "cli/cluster/saved_metadata.h"
 #include "cli/setup/setup.h"
-#include "storage/server/disk_info.h"
+#include "datadir/disk_info.h"
 
 #define REBUILD_DISKS_MAX 64 /* of one host */
 #define REBUILD_ASK_MS 3000

@@ -10,7 +10,7 @@
 
 #include "admin/status_documents.h"
 #include "cli/setup/setup.h"
-#include "storage/server/disk_info.h"
+#include "datadir/disk_info.h"
 
 #define PROBE_MS 2000
 #define UNCHANGED "; nothing was changed. "

@@ -10,7 +10,7 @@
 
 #include "cli/setup/setup.h"
 #include "common/config/daemon.h"
-#include "storage/server/disk_info.h"
+#include "datadir/disk_info.h"
 
 #define UNCHANGED "; nothing was changed"
 #define WORKING_BYTES (UINT64_C(256) << 20) /* for one node's journal and reserve */

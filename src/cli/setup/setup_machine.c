@@ -23,7 +23,7 @@
 #include "cli/setup/setup.h"
 #include "common/auth/own_key.h"
 #include "common/host/program.h"
-#include "storage/server/disk_info.h"
+#include "datadir/disk_info.h"
 
 #define CONNECT_MS 5000
 #define PREFER_PUBLIC 2 /* IPV6_PREFER_SRC_PUBLIC of linux/in6.h, which cannot be included beside netinet/in.h */

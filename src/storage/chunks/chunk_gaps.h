@@ -5,8 +5,8 @@
  */
 #pragma once
 
+#include "datadir/file_names.h"
 #include "storage/chunks/chunk_store.h"
-#include "storage/server/file_names.h"
 
 #define INDEX_PACKED_BLOCKS 16u        /* Only the first blocks of a chunk can have their data in the index. */
 

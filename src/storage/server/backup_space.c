@@ -6,7 +6,7 @@
  */
 #include "common/base/test_rules.h"
 #include "common/store/space_marks.h"
-#include "storage/server/backup_files.h"
+#include "datadir/backup_files.h"
 #include "storage/server/server_space.h"
 
 #define WITHHELD_DIVISOR 16U /* At most this part of a disk is withheld. */

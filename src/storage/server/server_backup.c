@@ -17,7 +17,7 @@
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
 #include "common/store/dump_file.h"
-#include "storage/server/backup_files.h"
+#include "datadir/backup_files.h"
 #include "storage/server/server_space.h"
 
 #define SILENCE_NS (120 * NS_PER_S)     /* The leader gives up on a slow node well before this. */

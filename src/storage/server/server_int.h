@@ -46,10 +46,10 @@
 #include "common/base/stats.h"
 #include "common/auth/secrets.h"
 #include "storage/chunks/chunk_store.h"
-#include "storage/server/device_pair.h"
+#include "datadir/device_pair.h"
 #include "storage/repair/pace.h"
 #include "common/fiber/call.h"
-#include "storage/server/file_names.h"
+#include "datadir/file_names.h"
 #include "storage/server/server.h"
 
 #define REQUESTS_MAX 4096              /* taken in and not answered */

@@ -16,7 +16,7 @@
 #include "common/wire/devices.h"
 #include "common/wire/stall.h"
 #include "storage/chunks/chunk_gaps.h"
-#include "storage/server/backup_files.h"
+#include "datadir/backup_files.h"
 #include "storage/server/server_space.h"
 #include "storage/stripes/stripes.h"
 

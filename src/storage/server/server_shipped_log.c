@@ -14,9 +14,9 @@
 
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
-#include "storage/server/backup_files.h"
+#include "datadir/backup_files.h"
+#include "datadir/shipped_log_files.h"
 #include "storage/server/server_space.h"
-#include "storage/server/shipped_log_files.h"
 
 struct log_receiver {
     struct storage_server *s;

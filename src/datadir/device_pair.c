@@ -6,7 +6,7 @@
  *   move:     the identity names the target as a leftover ─► copy ─► the identity names it as the home, and the source as a leftover
  *             ─► renewal ─► the leftover is deleted ─► the identity forgets it
  */
-#include "storage/server/device_pair.h"
+#include "datadir/device_pair.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,7 +14,7 @@
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/store/space_reserve.h"
-#include "storage/server/file_names.h"
+#include "datadir/file_names.h"
 
 #define HALF_PREFIX "store-"
 #define COPY_BYTES (1u << 20)

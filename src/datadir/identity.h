@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "storage/server/durable.h"
+#include "datadir/durable.h"
 
 #define PLACE_BYTES 256
 

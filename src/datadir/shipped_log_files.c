@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements shipped_log_files.h. The format of a segment's records is in common/store/shipped_log.h. */
-#include "storage/server/shipped_log_files.h"
+#include "datadir/shipped_log_files.h"
 
 #include <inttypes.h>
 
 #include "common/env/vfs_tree.h"
-#include "storage/server/backup_files.h"
+#include "datadir/backup_files.h"
 
 #define NAME_FORMAT "log-%020" PRIu64 "-%020" PRIu64
 enum { AT_TERM = 4, AT_INDEX = 25, NAME_BYTES = 45 };

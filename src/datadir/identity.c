@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements identity.h. A node that has never had a fast device still writes the short format of earlier releases. */
-#include "storage/server/identity.h"
+#include "datadir/identity.h"
 
 #include "common/base/le.h"
 

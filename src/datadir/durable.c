@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "storage/server/durable.h"
+#include "datadir/durable.h"
 
 #include <stdio.h>
 #include <xxhash.h>

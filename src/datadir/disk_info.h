@@ -9,7 +9,7 @@
 #include "common/config/config.h"
 #include "common/env/vfs.h"
 #include "common/wire/map.h"
-#include "storage/server/identity.h"
+#include "datadir/identity.h"
 
 struct disk_info {
     uint64_t store;

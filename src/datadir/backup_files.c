@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements backup_files.h. A backup is named after the term and index of its last log entry, so the names sort by age. */
-#include "storage/server/backup_files.h"
+#include "datadir/backup_files.h"
 
 #include <inttypes.h>
 

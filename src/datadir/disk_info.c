@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements disk_info.h by reading the node's identity, map and backup files. */
-#include "storage/server/disk_info.h"
+#include "datadir/disk_info.h"
 
 #include <stdio.h>
 
 #include "common/env/vfs_tree.h"
 #include "common/store/dump_file.h"
-#include "storage/server/backup_files.h"
-#include "storage/server/device_pair.h"
-#include "storage/server/file_names.h"
+#include "datadir/backup_files.h"
+#include "datadir/device_pair.h"
+#include "datadir/file_names.h"
 
 static int peek(struct vfs *vfs, const char *dir, const char *name, struct buf **ret)
 {

@@ -14,7 +14,7 @@
 #pragma once
 
 #include "common/store/aside.h"
-#include "storage/server/identity.h"
+#include "datadir/identity.h"
 
 struct device_pair {
     /* The caller sets these, and the pointers are borrowed. */
