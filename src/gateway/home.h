@@ -7,8 +7,8 @@
  */
 #pragma once
 
-#include "gateway/auth/users.h"
 #include "pathfs/resolve.h"
+#include "users/users.h"
 
 #define HOME_CREATE_MAX 256 /* missing directories that one request may create */
 

@@ -10,9 +10,6 @@ web_files = custom_target('web_files', output: 'web_files.c',
     'web/ui.js', 'web/upload-controls.js', 'web/upload-queue.js', 'web/versions.js'),
   command: [find_program('web/embed.py'), '@OUTPUT@', '@INPUT@'])
 
-# Also of the command, which writes the users file.
-users_dep = declare_dependency(link_with: static_library('tc_users',
-  files('auth/guesses.c', 'auth/hash.c', 'auth/s3_key.c', 'auth/session.c', 'auth/users.c', 'http/path.c'), dependencies: [common_dep, crypt_dep]), dependencies: [common_dep, crypt_dep])
 if client_only
   subdir_done()
 endif

@@ -13,10 +13,10 @@
 #include <string.h>
 
 #include "gateway/administration/cluster.h"
-#include "gateway/auth/guesses.h"
 #include "gateway/http/flags.h"
 #include "gateway/s3/protocol/host.h"
 #include "gateway/s3/service.h"
+#include "users/guesses.h"
 
 #define ALLOW_SIZE 128
 #define S3_HEALTH_PATH "/.tercet/health" /* No bucket name begins with a dot. */

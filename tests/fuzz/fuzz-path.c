@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "fuzz/fuzz.h"
-#include "gateway/http/path.h"
+#include "users/path.h"
 
 static void check_names(const struct path *p)
 {

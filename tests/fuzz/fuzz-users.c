@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "fuzz/fuzz.h"
-#include "gateway/auth/session.h"
+#include "users/session.h"
 
 #define GOOD "anna:$2y$05$zlUjcLAUBhZZcHbb/Z9bT.yC6LrpO9GJ3QVLfUg0P6YBDXJ1b55Yq:admin:/home\n"
 

@@ -7,8 +7,8 @@
 #include "gateway/http/conditions.h"
 #include "gateway/http/destination.h"
 #include "gateway/http/listen.h"
-#include "gateway/http/path.h"
 #include "gateway/http/types.h"
+#include "users/path.h"
 
 START_TEST(paths)
 {

@@ -11,9 +11,9 @@
 #include "gateway/http/conditions.h"
 #include "gateway/http/digest.h"
 #include "gateway/http/form.h"
-#include "gateway/http/path.h"
 #include "gateway/http/types.h"
 #include "gateway/upload/tus.h"
+#include "users/path.h"
 
 /* The events of @body in pieces of @step bytes, as text: "[name|type|data]" a file, "(data)" another part, "." the end, "!" an error. */
 static void parse_form(const char *body, size_t len, size_t step, char *out)

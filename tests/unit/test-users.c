@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/auth/guesses.h"
-#include "gateway/auth/session.h"
+#include "users/guesses.h"
+#include "users/session.h"
 
 #define BCRYPT "$2y$05$V7s6h6SrC8JxM4pEAB2RK.gW0Vmt.9ogYEyEO.0D/3XgfYxTrNxwW" /* htpasswd -B: "secret" */
 #define TOKEN "$token$TzyAA3P6DPVT19zd4S8NPs1N0FcNSSopodbJPZGPB0Y"

@@ -23,7 +23,7 @@
 #include "common/base/input.h"
 #include "common/host/atomic_file.h"
 #include "control/mount_path.h"
-#include "gateway/auth/session.h"
+#include "users/session.h"
 
 #define GATEWAY_GROUP "tercet-gateway" /* the group that the gateway's systemd unit runs as */
 #define LISTEN "127.0.0.1:7480"

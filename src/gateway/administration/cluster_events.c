@@ -7,8 +7,8 @@
  */
 #include "admin/events.h"
 #include "gateway/administration/cluster.h"
-#include "gateway/http/path.h"
 #include "gateway/request.h"
+#include "users/path.h"
 
 #define REQUESTS_MAX 16 /* in progress; each holds the whole history of every metadata server */
 

@@ -15,9 +15,9 @@
 #include <string.h>
 
 #include "common/base/log.h"
-#include "gateway/auth/guesses.h"
 #include "gateway/auth/users_file.h"
 #include "gateway/http/conditions.h"
+#include "users/guesses.h"
 
 #define KNOWN_MAX 1024
 #define KNOWN_NS (300 * NS_PER_S)

@@ -11,8 +11,8 @@
  */
 #pragma once
 
-#include "gateway/auth/session.h"
 #include "gateway/http/http.h"
+#include "users/session.h"
 
 struct login;
 

@@ -8,7 +8,7 @@
 #pragma once
 
 #include "common/env/env.h"
-#include "gateway/auth/users.h"
+#include "users/users.h"
 
 struct users_file;
 

@@ -4,7 +4,7 @@
 
 #include <wchar.h>
 
-#include "gateway/http/path.h"
+#include "users/path.h"
 
 struct name_filter {
     char text[PATH_NAME_MAX + 1];

@@ -2,7 +2,7 @@
 /* Parses the Destination header of MOVE and COPY requests into a path, and checks that it refers to this server. */
 #pragma once
 
-#include "gateway/http/path.h"
+#include "users/path.h"
 
 enum destination { DESTINATION_GOOD, DESTINATION_BAD /* 400 */, DESTINATION_ELSEWHERE /* 502 */ };
 /*

@@ -21,9 +21,9 @@
 
 #include "common/base/steps.h"
 #include "common/env/env.h"
-#include "gateway/auth/users.h"
 #include "gateway/http/fields.h"
 #include "gateway/http/http_counts.h"
+#include "users/users.h"
 
 struct access_log;
 struct activity;

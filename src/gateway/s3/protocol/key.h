@@ -2,8 +2,8 @@
 /* Validates S3 bucket names and object keys, maps them to paths, and percent-encodes and decodes them. It does no I/O. */
 #pragma once
 
-#include "gateway/http/path.h"
 #include "gateway/s3/protocol/errors.h"
+#include "users/path.h"
 
 #define S3_KEY_MAX 1024      /* of a key that is written */
 #define S3_KEY_READ_MAX 4096 /* files that were created on a mount may have longer paths */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Parses the users file (users.h) into reference-counted users. It does no I/O; users_file.c reads and watches the file. */
-#include "gateway/auth/users.h"
+#include "users/users.h"
 
 #include <sodium.h>
 #include <string.h>

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "gateway/auth/users.h"
+#include "users/users.h"
 
 enum session_kind { SESSION_COOKIE = 'c', SESSION_LINK = 'l' };
 

@@ -15,7 +15,7 @@
 
 #include "common/base/input.h"
 #include "common/config/config_value.h"
-#include "gateway/auth/users.h"
+#include "users/users.h"
 
 #define ENCODED "$s3key$"
 #define ALL_BUCKETS "*"

@@ -8,7 +8,7 @@
 #include <sodium.h>
 #include <string.h>
 
-#include "gateway/auth/users.h"
+#include "users/users.h"
 
 #define TOKEN_HASH "$token$"
 #define TOKEN_PREFIX "tct_"

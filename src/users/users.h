@@ -11,7 +11,7 @@
 #pragma once
 
 #include "common/base/error.h"
-#include "gateway/http/path.h"
+#include "users/path.h"
 
 #define USERS_FILE_MAX (1u << 20)
 #define USER_NAME_MAX 128

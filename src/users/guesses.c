@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements the login throttle of guesses.h with fixed-size tables, so an attacker cannot make it use more memory. */
-#include "gateway/auth/guesses.h"
+#include "users/guesses.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

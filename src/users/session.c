@@ -3,7 +3,7 @@
  * Implements session.h. A credential is NAME.UNTIL.MAC: the user name in base64url, the expiry time in hexadecimal, and a keyed hash of the
  * kind, the time and the name.
  */
-#include "gateway/auth/session.h"
+#include "users/session.h"
 
 #include <inttypes.h>
 #include <sodium.h>

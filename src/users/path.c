@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Parsing and percent-encoding of the paths in URLs (path.h). */
-#include "gateway/http/path.h"
+#include "users/path.h"
 
 #include <string.h>
 
