@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 tercet_exe = executable('tercet', cli_sources, override_options: cold_code,
-  dependencies: [admin_dep, client_dep, common_dep, control_dep, users_dep, meta_fsm_dep, replica_dep, datadir_dep, jansson_dep, sodium_dep,
+  dependencies: [admin_dep, client_dep, common_dep, control_dep, mirror_dep, users_dep, meta_fsm_dep, replica_dep, datadir_dep, jansson_dep, sodium_dep,
     xxhash_dep],
   link_whole: build_lib, install: true)
 

@@ -13,12 +13,12 @@
 
 #include "common/base/block_checksum.h"
 #include "common/wire/schema.h"
-#include "cli/mirror/plan.h"
+#include "mirror/plan/plan.h"
 #include "unit/wire-gen.h"
 
 /* The tables of the mirror and of Raft are in libraries that this test does not link. They join schema_all() here, like its own. */
 #include "common/wire/instantiate.h"
-#include "cli/mirror/channel.h"
+#include "mirror/channel.h"
 #include "meta/replica/raft_wire.h"
 
 /* clang-format off */

@@ -12,12 +12,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cli/mirror/destination.h"
-#include "cli/mirror/outcome.h"
-#include "cli/mirror/sender.h"
 #include "cli/mirror/settings_restore.h"
 #include "cli/tercet.h"
 #include "common/config/progress.h"
+#include "mirror/receive/destination.h"
+#include "mirror/send/outcome.h"
+#include "mirror/send/sender.h"
 
 #define INTERVAL_DEFAULT_S 3600u
 #define INTERVAL_MAX_S (UINT64_C(366) * 86400)

@@ -10,11 +10,11 @@
 #include "admin/keys.h"
 #include "cli/cluster/data.h"
 #include "cli/files/protection.h"
-#include "cli/mirror/document.h"
-#include "cli/mirror/settings.h"
 #include "cli/mount/mount_cluster.h"
 #include "common/wire/class_admin.h"
 #include "control/mount_request.h"
+#include "mirror/document.h"
+#include "mirror/send/settings.h"
 
 /* JSON has no place for arbitrary bytes, so those and '%' are written as %XX. */
 static char *path_decode(const char *text)

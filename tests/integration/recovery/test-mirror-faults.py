@@ -606,7 +606,7 @@ def unprivileged_receiver(c):
     assert list(skipped(c, 'user')) == ['device']
 
 
-# ---- a sender that sends invalid plans (src/cli/mirror/channel.h) ----
+# ---- a sender that sends invalid plans (src/mirror/channel.h) ----
 
 HELLO, BEGIN, ITEMS, READY, MISMATCH, DATA, COMMIT, DONE, ERROR = 1, 3, 4, 5, 6, 8, 9, 10, 13
 PATCH, LINK = 2, 4
