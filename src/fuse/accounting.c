@@ -11,8 +11,8 @@
 
 #include "client/activity.h"
 #include "common/base/steps.h"
-#include "fuse/caller.h"
-#include "fuse/proc.h"
+#include "fuse/caller/caller.h"
+#include "fuse/caller/proc.h"
 
 #define THREADS 256u
 #define NOBODY 65534u /* is charged for callers who cannot be identified */

@@ -2,7 +2,7 @@
 /* Attributes each FUSE request to its user, program and directory, for `tercet top` and for the log of slow steps. */
 #pragma once
 
-#include "fuse/requests.h"
+#include "fuse/takeover/requests.h"
 
 /* Call this for each new m->client. */
 void accounting_attach(struct tc_mount *m);

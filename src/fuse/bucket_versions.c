@@ -4,7 +4,7 @@
 
 #include <unistd.h>
 
-#include "fuse/access.h"
+#include "fuse/caller/access.h"
 #include "namespace/acl.h"
 #include "namespace/version_id.h"
 #include "namespace/versions.h"

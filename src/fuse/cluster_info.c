@@ -10,8 +10,8 @@
 #include "common/auth/own_key.h"
 #include "common/config/config.h"
 #include "control/control.h"
-#include "fuse/requests.h"
-#include "fuse/mount_record.h"
+#include "fuse/takeover/requests.h"
+#include "fuse/takeover/mount_record.h"
 
 bool cluster_info_is_asked(const struct pending_request *t)
 {

@@ -17,13 +17,13 @@
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/schedule.h"
 #include "fuse/bucket_versions.h"
-#include "fuse/caller.h"
-#include "fuse/confine.h"
+#include "fuse/caller/caller.h"
+#include "fuse/caller/confine.h"
 #include "control/control.h"
-#include "fuse/location.h"
-#include "fuse/supervise.h"
-#include "fuse/mount_record.h"
-#include "fuse/upgrade_check.h"
+#include "fuse/caller/location.h"
+#include "fuse/takeover/supervise.h"
+#include "fuse/takeover/mount_record.h"
+#include "fuse/takeover/upgrade_check.h"
 
 static void synced(void *arg, int status)
 {

@@ -13,11 +13,11 @@
 #include "client/mapped_stores.h"
 #include "client/unsaved.h"
 #include "common/host/takeover_memory.h"
-#include "fuse/caller.h"
-#include "fuse/last_page.h"
-#include "fuse/pinned_pages.h"
-#include "fuse/proc.h"
-#include "fuse/truncation.h"
+#include "fuse/caller/caller.h"
+#include "fuse/caller/proc.h"
+#include "fuse/pages/last_page.h"
+#include "fuse/pages/pinned_pages.h"
+#include "fuse/pages/truncation.h"
 
 /* NULL: it is closed, as another process has done before it could say so; @req is answered. */
 static struct tc_file *file_of(fuse_req_t req, const struct fuse_file_info *fi)

@@ -17,7 +17,7 @@
 #include "client/client.h"
 #include "common/env/env.h"
 #include "common/env/os_env.h"
-#include "fuse/unseen_rename.h"
+#include "fuse/dentries/unseen_rename.h"
 
 #define FUSE_IO_MAX (1u << 20)
 #define FUSE_BACKGROUND_MAX 128u /* The kernel sends no more asynchronous requests at a time. */

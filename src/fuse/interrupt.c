@@ -8,7 +8,7 @@
  */
 #include "fuse/fuse_internal.h"
 
-#include "fuse/proc.h"
+#include "fuse/caller/proc.h"
 
 #define INTERRUPT_LOOK_EVERY (50 * NS_PER_MS)
 

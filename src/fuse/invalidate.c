@@ -27,10 +27,10 @@
 
 #include "client/mapped_stores.h"
 #include "common/base/log.h"
-#include "fuse/bulk_reply.h"
-#include "fuse/last_page.h"
-#include "fuse/notify_gate.h"
-#include "fuse/pinned_pages.h"
+#include "fuse/pages/bulk_reply.h"
+#include "fuse/pages/last_page.h"
+#include "fuse/pages/pinned_pages.h"
+#include "fuse/takeover/notify_gate.h"
 
 #define PIECES_RUNNING_MAX 16 /* each has a thread, and a takeover or a leader change invalidates every cached file at once */
 #define INVAL_PASSES_MAX 3

@@ -10,7 +10,7 @@
  * The process that is started becomes the supervisor (supervise.c), and its child this daemon. One that follows another finds the
  * mount, and requests that wait.
  */
-#include "fuse/dentry_expiry.h"
+#include "fuse/dentries/dentry_expiry.h"
 #include "fuse/fuse_internal.h"
 
 #include <fcntl.h>
@@ -29,16 +29,16 @@
 #include "common/host/takeover_memory.h"
 #include "common/wire/clients.h"
 #include "fuse/accounting.h"
-#include "fuse/bulk_reply.h"
+#include "fuse/pages/bulk_reply.h"
 #include "fuse/server_probe.h"
-#include "fuse/holder.h"
+#include "fuse/takeover/holder.h"
 #include "fuse/host_setup.h"
-#include "fuse/idmap.h"
+#include "fuse/caller/idmap.h"
 #include "fuse/options.h"
-#include "fuse/page_writeback.h"
-#include "fuse/supervise.h"
-#include "fuse/mount_record.h"
-#include "fuse/write_origin.h"
+#include "fuse/pages/page_writeback.h"
+#include "fuse/takeover/supervise.h"
+#include "fuse/takeover/mount_record.h"
+#include "fuse/caller/write_origin.h"
 
 /* Flushing and giving back leases at the end; then the process goes. One that was unmounted stays while there is data to write. */
 #define SHUTDOWN_MS 30000

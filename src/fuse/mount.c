@@ -5,9 +5,9 @@
  * We read the descriptor ourselves: so a WRITE's buffer can be kept instead of copied, fields that libfuse
  * 3.14 hides can be read, and the INIT reply can be completed with flags that it never sends.
  */
-#include "fuse/dentry_expiry.h"
-#include "fuse/direct_reply.h"
+#include "fuse/dentries/dentry_expiry.h"
 #include "fuse/fuse_internal.h"
+#include "fuse/pages/direct_reply.h"
 
 #include <fcntl.h>
 #include <linux/mount.h>
@@ -19,20 +19,20 @@
 #include "common/base/log.h"
 #include "common/host/takeover_memory.h"
 #include "fuse/accounting.h"
-#include "fuse/bulk_reply.h"
-#include "fuse/guarded_ops.h"
-#include "fuse/idmap.h"
-#include "fuse/last_page.h"
-#include "fuse/location.h"
-#include "fuse/notify_gate.h"
-#include "fuse/page_writeback.h"
-#include "fuse/pinned_pages.h"
-#include "fuse/proc.h"
-#include "fuse/requests.h"
-#include "fuse/supervise.h"
-#include "fuse/mount_record.h"
-#include "fuse/truncation.h"
-#include "fuse/snapshot_nodes.h"
+#include "fuse/pages/bulk_reply.h"
+#include "fuse/caller/guarded_ops.h"
+#include "fuse/caller/idmap.h"
+#include "fuse/pages/last_page.h"
+#include "fuse/caller/location.h"
+#include "fuse/takeover/notify_gate.h"
+#include "fuse/pages/page_writeback.h"
+#include "fuse/pages/pinned_pages.h"
+#include "fuse/caller/proc.h"
+#include "fuse/takeover/requests.h"
+#include "fuse/takeover/supervise.h"
+#include "fuse/takeover/mount_record.h"
+#include "fuse/pages/truncation.h"
+#include "fuse/dentries/snapshot_nodes.h"
 
 /* ---- requests ---- */
 

@@ -16,9 +16,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "fuse/access.h"
-#include "fuse/page_writeback.h"
-#include "fuse/write_origin.h"
+#include "fuse/caller/access.h"
+#include "fuse/caller/write_origin.h"
+#include "fuse/pages/page_writeback.h"
 
 static uint32_t open_flags(int flags)
 {

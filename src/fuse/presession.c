@@ -18,10 +18,10 @@
  *  - A READ or WRITE that may have locked pages, and a truncation, each get a placeholder: a fop without a libfuse request or a call,
  *    which invalidate.c treats like any other.
  */
-#include "fuse/caller.h"
-#include "fuse/proc.h"
-#include "fuse/requests.h"
-#include "fuse/mount_record.h"
+#include "fuse/caller/caller.h"
+#include "fuse/caller/proc.h"
+#include "fuse/takeover/requests.h"
+#include "fuse/takeover/mount_record.h"
 
 #include <sys/stat.h>
 #include <unistd.h>

@@ -6,7 +6,7 @@
 #include "fuse/fuse_internal.h"
 
 #include "common/base/log.h"
-#include "fuse/credentials.h"
+#include "fuse/caller/credentials.h"
 
 #define SLOW_NS (10 * NS_PER_S)
 

@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 
 #include "client/displaced_dentry.h"
-#include "fuse/system_call.h"
+#include "fuse/caller/system_call.h"
 
 /* The end of a walk is not visible. This covers a few symbolic links and the file, each of which may be looked up twice. */
 #define RETRY_LOOKUPS 8

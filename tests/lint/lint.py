@@ -92,10 +92,10 @@ KEY_READERS = (
     'src/csi/controller/command.c',  # the output of commands
 )
 
-# Another thread's files in /proc can wait for that thread, so the FUSE daemon reads them only through src/fuse/proc.c. libfuse's
+# Another thread's files in /proc can wait for that thread, so the FUSE daemon reads them only through src/fuse/caller/proc.c. libfuse's
 # fuse_req_getgroups() reads one too. The other files named here run in the supervisor and the holder, which serve no requests.
 FOREIGN_PROC = re.compile(r'"[^"]*(?<![\w.])/proc\b(?!/(self|thread-self|sys)\b)[^"]*"|\bfuse_req_getgroups\(')
-PROC_READERS = ('src/fuse/proc.c', 'src/fuse/held_mount.c', 'src/fuse/supervise.c')
+PROC_READERS = ('src/fuse/caller/proc.c', 'src/fuse/takeover/held_mount.c', 'src/fuse/takeover/supervise.c')
 
 LINE_MAX = 140  # the style asks for 100; this is where it hurts
 FILE_MAX = 1000
@@ -207,7 +207,7 @@ def check_proc(path, text):
         return
     for n, line in enumerate(text.split('\n'), 1):
         if m := FOREIGN_PROC.search(line):
-            complain('layers', f'{path}:{n}', f'{m.group(0)} bypasses fuse/proc.h, and can deadlock the mount')
+            complain('layers', f'{path}:{n}', f'{m.group(0)} bypasses fuse/caller/proc.h, and can deadlock the mount')
 
 
 def check_purity(path, code):

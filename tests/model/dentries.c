@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Model: one directory entry in the kernel's cache (docs/internals/FUSE.md 4, src/client/inodes/dentry_revocation.c,
- * src/fuse/dentry_expiry.c).
+ * src/fuse/dentries/dentry_expiry.c).
  *
  * Threads walk through the directory: they check its attributes, and then use the dentry or revalidate it. Another client changes the name,
  * for which it recalls the name or the whole lease. A change by this client holds the directory's lock, and waits at the leader behind a

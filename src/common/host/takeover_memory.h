@@ -40,7 +40,7 @@ enum takeover_mem_kind {
     RECORD_OP_RESULT = 1u << 11,  /* the result of a metadata operation whose request has not been answered */
     RECORD_REPLY = 1u << 12,      /* the leader's reply to a metadata operation */
     RECORD_KEY = 1u << 13,        /* the mount's key */
-    RECORD_TRUNCATION = 1u << 14, /* a truncation that is in progress (fuse/truncation.h) */
+    RECORD_TRUNCATION = 1u << 14, /* a truncation that is in progress (fuse/pages/truncation.h) */
     RECORD_FENCED = 1u << 15,     /* added to the record of the session once the client may change nothing any more */
     RECORD_LOSS = 1u << 16,       /* a loss of metadata operations that no application has been told of */
     RECORD_CACHING = 1u << 17,    /* the end of the session's caching window */
