@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "admin/meta_servers.h"
+#include "admin/query/meta_servers.h"
 
 #define EVENTS_TIMEOUT_MS 2000
 

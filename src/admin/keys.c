@@ -9,7 +9,7 @@
 
 #include <sodium.h>
 
-#include "admin/leader.h"
+#include "admin/query/leader.h"
 
 #define POLL_MS 200
 

@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "admin/meta_servers.h"
+#include "admin/query/meta_servers.h"
 
 enum keys_end {
     KEYS_DONE,

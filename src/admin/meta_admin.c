@@ -5,7 +5,7 @@
  */
 #include "admin/meta_admin.h"
 
-#include "admin/leader.h"
+#include "admin/query/leader.h"
 
 #define SETTLE_MS 2000 /* for a new leader to hear from the others, or for another change to finish */
 #define TRANSFER_MS 3000

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "admin/meta_servers.h"
+#include "admin/query/meta_servers.h"
 
 #define META_SUCCESSOR_MS 10000 /* how long to wait for a new leader after the old one has stepped down */
 

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 
 #include "admin/class_needs.h"
-#include "admin/leader.h"
+#include "admin/query/leader.h"
 
 #define NEWCOMER_MS 5000 /* how long an empty replacement node needs to notice a new disk, restart and contact the leader */
 

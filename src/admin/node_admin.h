@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "admin/meta_servers.h"
+#include "admin/query/meta_servers.h"
 
 enum node_action {
     NODE_ADD,

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "admin/storage_query.h"
+#include "admin/query/storage_query.h"
 
 #define SCRUB_SERVERS_MAX 1024
 

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "admin/leader.h"
+#include "admin/query/leader.h"
 #include "common/wire/clients.h"
 #include "namespace/rules.h"
 

@@ -15,7 +15,7 @@
  */
 #pragma once
 
-#include "admin/meta_servers.h"
+#include "admin/query/meta_servers.h"
 #include "common/wire/machine.h"
 
 enum tolerance_level {

@@ -4,7 +4,7 @@
 
 #include <inttypes.h>
 
-#include "admin/mount_rates.h"
+#include "admin/metrics/mount_rates.h"
 
 #define MEASURE "to collect samples, run `tercet tradeoffs --measure`, which writes and reads a hidden 64 MiB file for up to 5 s"
 

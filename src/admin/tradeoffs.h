@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "admin/metrics.h"
+#include "admin/metrics/metrics.h"
 
 #define TRADEOFFS_SAMPLES 200
 

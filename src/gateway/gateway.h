@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "admin/status_cache.h"
+#include "admin/query/status_cache.h"
 #include "common/config/config.h"
 #include "gateway/auth/login.h"
 #include "gateway/files/files.h"

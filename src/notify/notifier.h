@@ -11,7 +11,7 @@
  */
 #pragma once
 
-#include "admin/meta_servers.h"
+#include "admin/query/meta_servers.h"
 #include "notify/targets.h"
 
 struct notifier_config {

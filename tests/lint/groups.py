@@ -21,7 +21,7 @@ ALLOWED: dict[str, list[str]] = {
     'The planner gets one table at a time, which may be that of a layout.': [
         'meta/fsm/placement*.c', 'meta/server/server_placement.c table_take plan_take', 'meta/nodes/server_table_plans.c table_task'],
     'They read, write or reconcile the replicas of chunks.': [
-        'client/quorum/*', 'admin/replica_walk.c', 'admin/damaged_remedies.c offer', 'meta/jobs/round.c',
+        'client/quorum/*', 'admin/inspect/replica_walk.c', 'admin/inspect/damaged_remedies.c offer', 'meta/jobs/round.c',
         'meta/clients/server_clients.c unconfirmed_replica', 'storage/repair/supply.c pass',
         'meta/server/server_recovery.c reconcile_window', 'meta/nodes/server_salvage.c survey',
         'meta/fsm/fsm_risk.c range_risk fsm_risk_scan', 'storage/server/server_damaged_chunks.c', 'storage/server/server_data.c',

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/leader.h"
 #include "admin/meta_admin.h"
+#include "admin/query/leader.h"
 #include "admin/scrub.h"
 #include "sim/observer.h"
 

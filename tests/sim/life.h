@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "admin/damaged.h"
+#include "admin/inspect/damaged.h"
 #include "admin/report.h"
 #include "sim/cluster.h"
 

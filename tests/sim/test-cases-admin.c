@@ -2,11 +2,11 @@
 /* Runs the operations of src/admin against a simulated cluster and cancels them at every step, and tests the gateway's status cache. */
 #include <sys/stat.h>
 
-#include "admin/damaged.h"
-#include "admin/leader.h"
+#include "admin/inspect/damaged.h"
 #include "admin/meta_admin.h"
 #include "admin/node_admin.h"
-#include "admin/status_cache.h"
+#include "admin/query/leader.h"
+#include "admin/query/status_cache.h"
 #include "meta/fsm/fsm_replication.h"
 #include "sim/lost_data.h"
 #include "sim/scene.h"

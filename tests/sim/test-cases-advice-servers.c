@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/storage_query.h"
+#include "admin/query/storage_query.h"
 #include "common/env/vfs_tree.h"
 #include "sim/advice.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What `tercet damaged`, `verify` and `class resume` find out about stripes (PROTOCOL 23.12). Nodes 1 to 3 have the replicas. */
-#include "admin/damaged.h"
+#include "admin/inspect/damaged.h"
 #include "meta/fsm/fsm.h"
 #include "sim/stripes.h"
 #include "storage/stripes/stripes.h"

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "admin/damaged.h"
+#include "admin/inspect/damaged.h"
 #include "common/wire/accept.h"
 #include "common/wire/salvage.h"
 #include "meta/fsm/fsm_replication.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Scripted cases about disks that return after the cluster has given them up (PROTOCOL 6.15 and 23.17). Nodes 1 to 3 have the replicas. */
-#include "admin/damaged.h"
+#include "admin/inspect/damaged.h"
 #include "sim/damage.h"
 #include "sim/lost_data.h"
 #include "sim/restore.h"

@@ -3,7 +3,7 @@
  * Stripes in which too few fragments are intact, so that each row of blocks has to be judged on its own (PROTOCOL 23.8, 23.12 and 23.15).
  * The cases record the blocks that they destroy, and derive from that record what must be readable.
  */
-#include "admin/damaged.h"
+#include "admin/inspect/damaged.h"
 #include "common/base/block_checksum.h"
 #include "meta/fsm/fsm.h"
 #include "sim/sim_disk.h"

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "admin/mount_rates.h"
+#include "admin/metrics/mount_rates.h"
 #include "admin/tradeoffs.h"
 
 /* A mount that has written @written bytes and synced @syncs times, by its own clock at @at seconds. */

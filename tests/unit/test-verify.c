@@ -2,7 +2,7 @@
 /* Tests that `tercet damaged` judges a block from its replicas as a reader does (PROTOCOL 4.9 and 4.13). */
 #include <check.h>
 
-#include "admin/damaged.h"
+#include "admin/inspect/damaged.h"
 
 /* A replica has version 1 intact (o) or corrupt (c), version 2 corrupt (C) or an unknown block (?), or is silent (-) or replaced (R). */
 static const struct {

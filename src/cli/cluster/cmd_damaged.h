@@ -2,7 +2,7 @@
 /* What the subcommands of `tercet damaged` share. */
 #pragma once
 
-#include "admin/damaged.h"
+#include "admin/inspect/damaged.h"
 #include "cli/tercet.h"
 
 /* Fills @out, which is zeroed and needs damaged_fini() in any case. Returns 0, or an exit status after printing the reason. */

@@ -2,9 +2,9 @@
 /*
  * The commands that inspect the replicas of files on a mount. Inode numbers are Tercet's own, so stat(2) is enough to find their chunks.
  *
- *   tercet locate    each chunk's placement group, and the blocks and newest version of each replica (admin/locate.c)
- *   tercet explain   also when each replica was last scrubbed, and what would happen if a node failed now (admin/explain.c)
- *   tercet verify    reads every replica of every block, and compares them (admin/verify.c), for all that a path has (path_walk.h)
+ *   tercet locate    each chunk's placement group, and the blocks and newest version of each replica (admin/inspect/locate.c)
+ *   tercet explain   also when each replica was last scrubbed, and what would happen if a node failed now (admin/inspect/explain.c)
+ *   tercet verify    reads every replica of every block, and compares them (admin/inspect/verify.c), for all that a path has (path_walk.h)
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
  */
 #include <stdio.h>
 
-#include "admin/metrics.h"
+#include "admin/metrics/metrics.h"
 #include "cli/tercet.h"
 
 static int run(struct context *c)

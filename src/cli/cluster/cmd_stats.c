@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "admin/status_documents.h"
-#include "admin/mount_rates.h"
+#include "admin/metrics/mount_rates.h"
 #include "cli/tercet.h"
 #include "cli/terminal.h"
 

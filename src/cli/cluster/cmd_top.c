@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "admin/status_documents.h"
-#include "admin/mount_rates.h"
-#include "admin/top.h"
+#include "admin/metrics/mount_rates.h"
+#include "admin/metrics/top.h"
 #include "cli/tercet.h"
 #include "cli/terminal.h"
 #include "cli/user_name.h"

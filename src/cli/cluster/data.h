@@ -2,7 +2,7 @@
 /* Resolves the files and directories of a mount for the commands that ask the cluster about them (file_inode.c and dir_inode.c). */
 #pragma once
 
-#include "admin/replica_walk.h"
+#include "admin/inspect/replica_walk.h"
 #include "cli/tercet.h"
 
 /* The inode number of @dir, which must be a directory on a Tercet mount. Returns 0, or an exit status after printing the reason. */

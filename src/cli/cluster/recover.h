@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "admin/stripe_scan.h"
+#include "admin/inspect/stripe_scan.h"
 #include "cli/cluster/restore.h"
 #include "cli/tercet.h"
 #include "common/wire/recovery.h"

@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "admin/meta_servers.h"
+#include "admin/query/meta_servers.h"
 #include "common/wire/map.h"
 #include "meta/fsm/fsm.h"
 

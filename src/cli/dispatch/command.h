@@ -6,8 +6,8 @@
  */
 #pragma once
 
-#include "admin/leader.h"
-#include "admin/storage_query.h"
+#include "admin/query/leader.h"
+#include "admin/query/storage_query.h"
 #include "cli/json_output.h"
 
 /* What a subcommand works on, which decides its common options and what the dispatcher provides. */

@@ -14,8 +14,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "admin/leader.h"
 #include "admin/node_admin.h"
+#include "admin/query/leader.h"
 #include "admin/status_documents.h"
 #include "cli/setup/setup.h"
 #include "common/base/text.h"

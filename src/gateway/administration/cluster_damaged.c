@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The gateway route GET /api/v1/damaged, which is `tercet damaged` as a background job (jobs.h). */
-#include "admin/damaged.h"
+#include "admin/inspect/damaged.h"
 #include "gateway/administration/cluster.h"
 
 static int list_damaged(struct job *job)

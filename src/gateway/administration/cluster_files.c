@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "admin/replica_walk.h"
+#include "admin/inspect/replica_walk.h"
 #include "common/base/json_any.h"
 #include "common/config/failure.h"
 #include "gateway/administration/cluster.h"

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/mount_rates.h"
+#include "admin/metrics/mount_rates.h"
 
 #define POINTS 720u
 #define STEP_S 5u

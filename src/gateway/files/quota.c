@@ -8,7 +8,7 @@
  */
 #include <string.h>
 
-#include "admin/leader.h"
+#include "admin/query/leader.h"
 #include "common/base/json_any.h"
 #include "gateway/files/handlers.h"
 #include "gateway/http/flags.h"

@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "admin/metrics.h"
+#include "admin/metrics/metrics.h"
 #include "gateway/s3/buckets/settings.h"
 #include "gateway/s3/lifecycle/lifecycle.h"
 #include "gateway/s3/multipart/layout.h"

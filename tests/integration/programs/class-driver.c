@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "admin/leader.h"
-#include "admin/storage_query.h"
+#include "admin/query/leader.h"
+#include "admin/query/storage_query.h"
 #include "common/wire/class_admin.h"
 
 static json_t *nodes_json(const struct map *m, const uint64_t *stores, unsigned n)

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/ask.h"
+#include "admin/query/ask.h"
 #include "common/auth/own_key.h"
 #include "common/wire/events.h"
 #include "common/wire/recovery.h"

@@ -6,7 +6,7 @@
  */
 #include <stdio.h>
 
-#include "admin/ask.h"
+#include "admin/query/ask.h"
 #include "common/auth/own_key.h"
 #include "common/wire/notify.h"
 

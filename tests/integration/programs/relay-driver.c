@@ -10,7 +10,7 @@
  */
 #include <stdio.h>
 
-#include "admin/ask.h"
+#include "admin/query/ask.h"
 #include "common/auth/own_key.h"
 #include "common/base/le.h"
 #include "common/base/block_checksum.h"
