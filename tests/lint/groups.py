@@ -23,8 +23,8 @@ ALLOWED: dict[str, list[str]] = {
     'They read, write or reconcile the replicas of chunks.': [
         'client/quorum/*', 'admin/inspect/replica_walk.c', 'admin/inspect/damaged_remedies.c offer', 'meta/jobs/round.c',
         'meta/clients/server_clients.c unconfirmed_replica', 'storage/repair/supply.c pass',
-        'meta/server/server_recovery.c reconcile_window', 'meta/nodes/server_salvage.c survey',
-        'meta/fsm/fsm_risk.c range_risk fsm_risk_scan', 'storage/server/server_damaged_chunks.c', 'storage/server/server_data.c',
+        'meta/server/server_recovery.c reconcile_window', 'meta/restore/server_salvage.c survey',
+        'meta/restore/fsm_risk.c range_risk fsm_risk_scan', 'storage/server/server_damaged_chunks.c', 'storage/server/server_data.c',
         'storage/server/server_digests.c', 'storage/server/server_relay.c', 'storage/server/server_survey.c',
         'storage/server/server_unclean.c', 'storage/stripes/finder_batch.c settle_chunk', 'storage/stripes/seal.c seal_chunk'],
     'They repair and move replicas. recovery_holders.c does the bookkeeping for holder groups.': [
@@ -33,7 +33,7 @@ ALLOWED: dict[str, list[str]] = {
         'storage/repair/recovery.c', 'storage/repair/recovery_former.c', 'storage/repair/recovery_group.c', 'storage/repair/refill*.c',
         'storage/repair/retire.c', 'storage/repair/scrub*.c', 'storage/rescue/rescue.c pass', 'storage/rescue/rescue_replicas.c hand_over'],
     'Holder groups have no replication factor, and are never narrowed.': [
-        'common/wire/map.c map_least_write_quorum', 'meta/fsm/fsm_replication.c', 'meta/nodes/server_replication.c',
+        'common/wire/map.c map_least_write_quorum', 'meta/nodes/fsm_replication.c', 'meta/nodes/server_replication.c',
         'meta/server/server_placement.c describe_quorums narrow_group placement_narrow'],
     'They measure the space for writes, which go only to placement groups.': [
         'meta/nodes/server_capacity.c space_of_all_kinds', 'meta/nodes/server_shortage.c writes_fail',
@@ -43,10 +43,10 @@ ALLOWED: dict[str, list[str]] = {
         'meta/server/server_status.c status_request'],
     'holder_losses() judges the holder groups, by their own rules.': [
         'cli/cluster/cmd_recover.c assess', 'cli/setup/rebuild_survey.c rebuild_groups_in_doubt',
-        'meta/fsm/restore_plan.c silent_node all_hold_everything'],
+        'meta/restore/restore_plan.c silent_node all_hold_everything'],
     'classes_adopt(), classes_bump() and holders_abandon() change the holder groups in the same entry.': [
-        'meta/fsm/fsm_stores.c store_adopt stores_take', 'meta/fsm/fsm_counter_bump.c bump_cluster',
-        'meta/fsm/fsm_abandon.c pg_shrink op_abandon_nodes'],
+        'meta/fsm/fsm_stores.c store_adopt stores_take', 'meta/restore/fsm_counter_bump.c bump_cluster',
+        'meta/restore/fsm_abandon.c pg_shrink op_abandon_nodes'],
 }
 
 DIRECT = re.compile(r'''

@@ -30,8 +30,8 @@ LAYERS = {
     'csi': {'csi', 'common'},
 }
 # The command also speaks to mounts, writes the gateway's users file, and works on the servers' directories.
-CLI_TOO = {'control/control.h', 'users/session.h', 'meta/fsm/fsm.h', 'meta/fsm/fsm_recovery.h', 'meta/fsm/restore_plan.h',
-           'meta/fsm/fsm_replication.h',
+CLI_TOO = {'control/control.h', 'users/session.h', 'meta/fsm/fsm.h', 'meta/restore/fsm_recovery.h', 'meta/restore/restore_plan.h',
+           'meta/nodes/fsm_replication.h',
            'meta/replica/kv_dump.h', 'meta/replica/replica.h',
            'datadir/disk_info.h'}
 # What the files of one folder share among themselves. Others include its other headers.

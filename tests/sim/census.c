@@ -9,7 +9,7 @@
 
 #include "common/base/block_checksum.h"
 #include "meta/fsm/fsm.h"
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/restore/fsm_salvage.h"
 #include "storage/chunks/chunk_impl.h"
 #include "storage/repair/ino_check.h"
 

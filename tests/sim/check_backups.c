@@ -11,7 +11,7 @@
 #include "common/env/vfs_tree.h"
 #include "common/store/dump_file.h"
 #include "meta/fsm/fsm.h"
-#include "meta/fsm/fsm_recovery.h"
+#include "meta/restore/fsm_recovery.h"
 #include "sim/nemesis.h"
 
 int backup_verify(struct vfs *vfs, const char *name)

@@ -7,9 +7,9 @@
 #include "common/base/le.h"
 #include "common/wire/groups.h"
 #include "meta/class/class.h"
-#include "meta/fsm/fsm_replication.h"
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/nodes/fsm_replication.h"
 #include "meta/replica/replica.h"
+#include "meta/restore/fsm_salvage.h"
 #include "sim/keyring.h"
 
 #define ANSWER_NS (500 * NS_PER_MS)

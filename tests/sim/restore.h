@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "meta/fsm/restore_plan.h"
+#include "meta/restore/restore_plan.h"
 #include "sim/cluster.h"
 
 enum { DUMP_PIECES_MAX = 64 };

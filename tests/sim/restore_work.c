@@ -19,8 +19,8 @@
 
 #include <xxhash.h>
 
-#include "meta/fsm/fsm_recovery.h"
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/restore/fsm_recovery.h"
+#include "meta/restore/fsm_salvage.h"
 #include "sim/replica_work.h"
 #include "sim/restore.h"
 #include "sim/workload.h"

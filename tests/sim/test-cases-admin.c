@@ -7,7 +7,7 @@
 #include "admin/node_admin.h"
 #include "admin/query/leader.h"
 #include "admin/query/status_cache.h"
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
 #include "sim/lost_data.h"
 #include "sim/scene.h"
 #include "sim/sim_internal.h"

@@ -9,7 +9,7 @@
 
 #include "common/base/work.h"
 #include "common/wire/damage.h"
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
 #include "sim/lost_data.h"
 #include "sim/scene.h"
 #include "storage/chunks/chunk_gaps.h"

@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
 #include "sim/lost_data.h"
 #include "sim/scene.h"
 

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 
 #include "common/wire/digests.h"
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
 #include "sim/restore.h"
 #include "sim/scene.h"
 

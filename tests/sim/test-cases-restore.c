@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "common/wire/salvage.h"
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/restore/fsm_salvage.h"
 #include "meta/snapshot/snapshot.h"
 #include "sim/restore.h"
 #include "sim/scene.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/env/vfs_tree.h"
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
 #include "sim/scene.h"
 #include "storage/chunks/chunk_store.h"
 

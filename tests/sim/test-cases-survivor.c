@@ -8,8 +8,8 @@
 #include <sys/stat.h>
 
 #include "common/wire/map.h"
-#include "meta/fsm/fsm_recovery.h"
 #include "meta/replica/replica.h"
+#include "meta/restore/fsm_recovery.h"
 #include "sim/scene.h"
 
 enum { PGS = 16, PATIENCE_MS = 60000 };

@@ -7,9 +7,9 @@
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
 #include "meta/class/class_restore.h"
-#include "meta/fsm/fsm_replication.h"
-#include "meta/fsm/restore_plan.h"
+#include "meta/nodes/fsm_replication.h"
 #include "meta/replica/replica.h"
+#include "meta/restore/restore_plan.h"
 #include "unit/fsm-world.h"
 
 #define OK(call) ck_assert_int_eq(call, 0)

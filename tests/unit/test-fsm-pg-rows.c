@@ -4,7 +4,7 @@
 
 #include "common/base/work.h"
 #include "meta/fsm/fsm_int.h"
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
 #include "unit/fsm-world.h"
 
 static struct world w;

@@ -7,8 +7,8 @@
 #include <sys/stat.h>
 
 #include "common/base/work.h"
-#include "meta/fsm/fsm_recovery.h"
 #include "meta/quota/quota.h"
+#include "meta/restore/fsm_recovery.h"
 #include "meta/snapshot/files_of.h"
 #include "meta/snapshot/history_list.h"
 #include "meta/versions/versions.h"

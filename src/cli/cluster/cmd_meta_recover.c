@@ -13,7 +13,7 @@
 #include "cli/cluster/saved_metadata.h"
 #include "common/env/os_env.h"
 #include "common/env/vfs_tree.h"
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
 #include "meta/replica/replica.h"
 
 /* Refuses if the cluster has a quorum. @s and @fsm, which may both be NULL, are the survivor's own knowledge of it. */

@@ -14,7 +14,7 @@
 #include "cli/cluster/saved_metadata.h"
 #include "common/base/le.h"
 #include "common/env/vfs_tree.h"
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
 #include "meta/replica/kv_dump.h"
 #include "common/wire/clock.h"
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "cli/tercet.h"
-#include "meta/fsm/restore_plan.h"
+#include "meta/restore/restore_plan.h"
 
 /* newest_map.c */
 /* What the entry that restores @o says of the stores' map. Returns an exit status; the caller drops *@ret in any case. */

@@ -11,7 +11,7 @@
 
 #include "cli/cluster/meta_load.h"
 #include "cli/cluster/restore.h"
-#include "meta/fsm/fsm_recovery.h"
+#include "meta/restore/fsm_recovery.h"
 
 struct saved_node {
     char *endpoint;

@@ -7,8 +7,8 @@
 #include "common/wire/map_work.h"
 #include "meta/class/class_restore.h"
 #include "meta/fsm/fsm_int.h"
-#include "meta/fsm/fsm_recovery.h"
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
+#include "meta/restore/fsm_recovery.h"
 
 /* Returns the number of the class with that name, or 0. */
 static uint64_t class_number(const struct fsm *f, struct wire_str name)

@@ -8,8 +8,8 @@
 #include "common/base/test_rules.h"
 #include "common/wire/map_work.h"
 #include "meta/fsm/fsm_int.h"
-#include "meta/fsm/fsm_recovery.h"
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
+#include "meta/restore/fsm_recovery.h"
 
 /* ---- Restores ---- */
 

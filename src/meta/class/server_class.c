@@ -8,7 +8,7 @@
 
 #include "meta/class/class.h"
 #include "meta/class/migration.h"
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
 #include "meta/nodes/server_capacity.h"
 #include "meta/nodes/server_plan_job.h"
 #include "meta/nodes/server_promises.h"

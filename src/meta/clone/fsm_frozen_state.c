@@ -18,7 +18,7 @@
 
 #include "common/base/test_rules.h"
 #include "meta/class/class.h"
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/restore/fsm_salvage.h"
 
 #define HOUR_NS (3600 * NS_PER_S)
 #define CUTS_PER_HOUR 60u /* Below LEVEL_RETENTION, a file with this many new states gets none from a truncate. */

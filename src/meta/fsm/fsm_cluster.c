@@ -7,12 +7,12 @@
  */
 #include "meta/fsm/fsm_int.h"
 #include "meta/class/class.h"
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/restore/fsm_salvage.h"
 
 #include "common/base/work.h"
 #include "common/config/config.h"
 #include "common/wire/map_sets.h"
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
 
 void map_touch(struct fsm *f)
 {

@@ -15,7 +15,7 @@
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_locks.h"
 #include "meta/fsm/fsm_resend.h"
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/restore/fsm_salvage.h"
 #include "meta/fsm/standing.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/versions.h"

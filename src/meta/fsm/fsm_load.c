@@ -10,8 +10,8 @@
 #include "meta/class/class.h"
 #include "meta/fsm/fsm_expiry.h"
 #include "meta/fsm/fsm_int.h"
-#include "meta/fsm/fsm_salvage.h"
-#include "meta/fsm/restore_plan.h"
+#include "meta/restore/fsm_salvage.h"
+#include "meta/restore/restore_plan.h"
 #include "meta/retention/policy.h"
 #include "meta/versions/protected_tree.h"
 

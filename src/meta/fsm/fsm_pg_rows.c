@@ -6,7 +6,7 @@
 #include "meta/fsm/fsm_int.h"
 
 #include "common/wire/map_work.h"
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
 
 #define PAGE_KEY (UINT64_C(1) << 32) /* added to the number of a page, in its key */
 

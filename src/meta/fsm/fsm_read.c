@@ -6,7 +6,7 @@
  */
 #include "meta/fsm/fsm_evict.h"
 #include "meta/fsm/fsm_int.h"
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/restore/fsm_salvage.h"
 
 #include "namespace/acl.h"
 #include "namespace/lineage.h"

@@ -8,9 +8,9 @@
 
 #include "common/base/test_rules.h"
 #include "meta/class/class_restore.h"
-#include "meta/fsm/fsm_recovery.h"
-#include "meta/fsm/fsm_replication.h"
-#include "meta/fsm/fsm_former_nodes.h"
+#include "meta/restore/fsm_recovery.h"
+#include "meta/nodes/fsm_replication.h"
+#include "meta/nodes/fsm_former_nodes.h"
 
 #define STORES_MAX 1024u
 

@@ -4,7 +4,7 @@
 
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
 
 struct round {
     struct fiber *f;

@@ -9,8 +9,8 @@
 
 #include "meta/class/class.h"
 #include "meta/class/migration.h"
-#include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/placement_space.h"
+#include "meta/nodes/fsm_replication.h"
 #include "meta/nodes/server_promises.h"
 #include "meta/nodes/server_table_plans.h"
 #include "meta/server/server_internal.h"

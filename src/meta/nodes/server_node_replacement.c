@@ -31,7 +31,7 @@
 #include <stdio.h>
 
 #include "common/env/resolver.h"
-#include "meta/fsm/fsm_former_nodes.h"
+#include "meta/nodes/fsm_former_nodes.h"
 #include "meta/nodes/server_lagging.h"
 
 #define NEWCOMERS_MAX 64u

@@ -13,8 +13,8 @@
 #include <xxhash.h>
 
 #include "common/wire/map_work.h"
-#include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/store_index.h"
+#include "meta/nodes/fsm_replication.h"
 
 #define NO_STORE UINT16_MAX
 

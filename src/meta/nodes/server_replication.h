@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
 #include "meta/server/server_internal.h"
 
 /* Handles the operator's request. A dry run is answered with the cost of the change and the reasons against it. */

@@ -14,9 +14,9 @@
 #include "common/wire/schedule.h"
 #include "meta/class/class.h"
 #include "meta/class/migration.h"
-#include "meta/fsm/fsm_replication.h"
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/nodes/fsm_replication.h"
 #include "meta/nodes/server_promises.h"
+#include "meta/restore/fsm_salvage.h"
 
 #define LOOK_NS (200 * NS_PER_MS)
 #define WEIGH_NS NS_PER_S          /* between evaluations of a trash whose number of entries has not changed */

@@ -8,7 +8,7 @@
  */
 #include "meta/server/server_internal.h"
 
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
 #include "meta/backup/db_view.h"
 
 #define DUMP_IDLE (20 * NS_PER_S)

@@ -11,8 +11,8 @@
 #include "common/base/steps.h"
 #include "meta/backup/server_history.h"
 #include "meta/clients/server_clients.h"
-#include "meta/nodes/server_abandon.h"
 #include "meta/replica/replica_probes.h"
+#include "meta/restore/server_abandon.h"
 
 /* ---- replies ---- */
 

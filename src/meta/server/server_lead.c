@@ -11,7 +11,7 @@
 #include "meta/server/server_internal.h"
 #include "meta/sharing/server_dir_turns.h"
 #include "meta/sharing/server_lock_queue.h"
-#include "meta/nodes/server_salvage.h"
+#include "meta/restore/server_salvage.h"
 
 #include "common/base/steps.h"
 #include "common/base/test_rules.h"

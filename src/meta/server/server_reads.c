@@ -12,7 +12,7 @@
 #include "meta/server/server_internal.h"
 #include "meta/class/class.h"
 #include "meta/fsm/fsm_extras.h"
-#include "meta/nodes/server_salvage.h"
+#include "meta/restore/server_salvage.h"
 
 #include "common/base/test_rules.h"
 #include "common/wire/schedule.h"

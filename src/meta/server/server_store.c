@@ -4,7 +4,7 @@
  */
 #include "common/base/steps.h"
 #include "common/store/space_reserve.h"
-#include "meta/nodes/server_abandon.h"
+#include "meta/restore/server_abandon.h"
 #include "meta/server/server_internal.h"
 
 #define QUIET_LOG_BYTES (UINT64_C(1) << 20) /* A shorter log is replayed in a moment. */

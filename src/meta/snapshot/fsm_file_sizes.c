@@ -7,7 +7,7 @@
 #include "meta/snapshot/file_sizes.h"
 
 #include "meta/clone/clone.h"
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/restore/fsm_salvage.h"
 #include "meta/snapshot/snapshot_int.h"
 
 #define PAGE_FILES 512u

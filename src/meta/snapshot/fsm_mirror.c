@@ -8,7 +8,7 @@
  * but its number in a snapshot (a *view*) has no room for that. The lower bits are unique, however, so view_true_ino() finds the share by
  * trying each one, unless a recent lookup has already told it. Only reads see into shares; log entries that are being applied never do.
  */
-#include "meta/fsm/fsm_recovery.h"
+#include "meta/restore/fsm_recovery.h"
 #include "meta/snapshot/diff.h"
 #include "meta/snapshot/snapshot_int.h"
 

@@ -14,7 +14,7 @@
 #include "meta/fsm/standing.h"
 #include "meta/snapshot/snapshot_int.h"
 #include "meta/fsm/fsm_expiry.h"
-#include "meta/fsm/restore_plan.h"
+#include "meta/restore/restore_plan.h"
 #include "meta/snapshot/snapshot_lock.h"
 #include "meta/snapshot/snapshot_rate.h"
 

@@ -25,7 +25,7 @@
 #include "common/base/text.h"
 #include "common/base/work.h"
 #include "common/wire/schedule.h"
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/restore/fsm_salvage.h"
 #include "meta/server/server_narrow.h"
 
 #define GATE_NS (2 * NS_PER_S) /* the longest time for which the gate blocks other clients */

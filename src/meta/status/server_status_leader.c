@@ -22,7 +22,7 @@
 #include "meta/nodes/server_lagging.h"
 #include "meta/nodes/server_promises.h"
 #include "meta/nodes/server_replication.h"
-#include "meta/nodes/server_salvage.h"
+#include "meta/restore/server_salvage.h"
 #include "meta/nodes/server_shared_devices.h"
 #include "meta/nodes/server_shortage.h"
 #include "meta/status/server_status_holders.h"

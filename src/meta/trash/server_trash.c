@@ -14,7 +14,7 @@
 #include "common/store/space_reserve.h"
 #include "meta/class/class.h"
 #include "meta/class/migration.h"
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/restore/fsm_salvage.h"
 #include "meta/server/server_expiry.h"
 #include "meta/nodes/server_shortage.h"
 #include "meta/trash/trash_expiry.h"

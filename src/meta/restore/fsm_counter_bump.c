@@ -16,9 +16,9 @@
 #include "meta/class/class_restore.h"
 #include "meta/events/events.h"
 #include "meta/fsm/fsm_int.h"
-#include "meta/fsm/fsm_replication.h"
-#include "meta/fsm/fsm_recovery.h"
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/nodes/fsm_replication.h"
+#include "meta/restore/fsm_recovery.h"
+#include "meta/restore/fsm_salvage.h"
 
 #define LEAP (UINT64_C(1) << 32)
 #define LEAP_SMALL MAP_LEAP /* for map epochs, group epochs and session IDs */

@@ -9,7 +9,7 @@
  * with its last findings, and a new leader starts the unfinished range again. After the last range, one entry for each modified
  * database has the state machine judge its journals (PROTOCOL 1.14).
  */
-#include "meta/nodes/server_salvage.h"
+#include "meta/restore/server_salvage.h"
 
 #include <inttypes.h>
 

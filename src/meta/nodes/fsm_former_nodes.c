@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stores the rows of fsm_former_nodes.h. */
 #include "meta/fsm/fsm_int.h"
-#include "meta/fsm/fsm_former_nodes.h"
+#include "meta/nodes/fsm_former_nodes.h"
 
 static struct key key_of(uint32_t node)
 {

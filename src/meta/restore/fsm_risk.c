@@ -9,9 +9,9 @@
  * scan therefore errs on the side of listing a file.
  */
 #include "meta/fsm/fsm_int.h"
-#include "meta/fsm/fsm_recovery.h"
-#include "meta/fsm/fsm_salvage.h"
 #include "meta/fsm/standing.h"
+#include "meta/restore/fsm_recovery.h"
+#include "meta/restore/fsm_salvage.h"
 #include "meta/versions/version_rows.h"
 
 #define PAGE_ENTRIES 1024u

@@ -11,15 +11,15 @@
  * Below TAB_SETTINGS, one row has the phase. An inode may have a salvage_file_row, followed by a row for each of its deferred trims. From
  * LEVEL_EVIDENCE, the inode 0 has an empty row for each time at which a file without a name was last written.
  */
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/restore/fsm_salvage.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "common/base/test_rules.h"
 #include "meta/class/class.h"
-#include "meta/fsm/fsm_salvage_int.h"
 #include "meta/fsm/standing.h"
+#include "meta/restore/fsm_salvage_int.h"
 
 #define LOST_FOUND "lost+found"
 #define LOST_FOUND_MODE (S_IFDIR | 0700)

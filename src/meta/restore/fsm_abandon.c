@@ -11,8 +11,8 @@
  */
 #include "meta/class/class_restore.h"
 #include "meta/fsm/fsm_int.h"
-#include "meta/fsm/fsm_recovery.h"
 #include "meta/nodes/losses.h"
+#include "meta/restore/fsm_recovery.h"
 
 static struct key recovery_key(void)
 {

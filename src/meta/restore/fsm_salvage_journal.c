@@ -13,7 +13,7 @@
 #include <stdio.h>
 
 #include "common/base/test_rules.h"
-#include "meta/fsm/fsm_salvage_int.h"
+#include "meta/restore/fsm_salvage_int.h"
 #include "meta/versions/protected_tree.h"
 #include "namespace/journal_rule.h"
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "meta/fsm/fsm_int.h"
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/restore/fsm_salvage.h"
 
 #define SALVAGE_TIME_UNKNOWN UINT64_MAX /* as the time of a write in a salvage_file_row */
 

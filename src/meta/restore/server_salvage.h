@@ -2,14 +2,14 @@
 /*
  * The leader's part in salvaging data after the metadata was restored from an older copy (PROTOCOL 1.13). In the background, it asks the
  * storage nodes which chunks they hold, compares that with the metadata, and records the files that differ or are unknown. The nodes delete
- * no data from before the restore until that is done and an operator has accepted any differences. See also meta/fsm/fsm_salvage.h.
+ * no data from before the restore until that is done and an operator has accepted any differences. See also meta/restore/fsm_salvage.h.
  *
  * The data of unknown files appears in lost+found. These functions also handle the operator's acceptance, keep the nodes' scrubs
  * (INO_CHECK) from deleting the data meanwhile, and report the progress in the status.
  */
 #pragma once
 
-#include "meta/fsm/fsm_salvage.h"
+#include "meta/restore/fsm_salvage.h"
 #include "meta/server/server_internal.h"
 
 void salvage_tick(struct meta_server *s);

@@ -5,7 +5,7 @@
  * The entry only sets the target, which is kept in the genesis record. Every placement group keeps the quorums that its data was written
  * under until an ordinary transition replaces its replica set.
  */
-#include "meta/fsm/fsm_replication.h"
+#include "meta/nodes/fsm_replication.h"
 
 #include "meta/class/class.h"
 #include "meta/fsm/fsm_int.h"

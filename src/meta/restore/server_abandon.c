@@ -7,7 +7,7 @@
  *
  * The operator's command repeats its request until it succeeds, so a new leader simply starts over.
  */
-#include "meta/nodes/server_abandon.h"
+#include "meta/restore/server_abandon.h"
 
 #define NOTIFY_EVERY_NS (250 * NS_PER_MS)
 #define NOTIFY_FOR_NS (UINT64_C(90) * 86400 * NS_PER_S) /* by then the addresses may belong to other hosts */

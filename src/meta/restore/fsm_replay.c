@@ -6,7 +6,7 @@
  */
 #include "common/store/shipped_log.h"
 #include "meta/fsm/fsm.h"
-#include "meta/fsm/fsm_recovery.h"
+#include "meta/restore/fsm_recovery.h"
 
 struct backup_info fsm_position(const struct fsm *f)
 {

@@ -4,7 +4,7 @@
  * whatever the restored map does not assign to them. A restore therefore needs the newest map that exists, and goes ahead only if enough
  * nodes have answered to be sure of it, or if the operator has chosen a placement.
  */
-#include "meta/fsm/restore_plan.h"
+#include "meta/restore/restore_plan.h"
 
 #include "common/wire/groups.h"
 #include "common/wire/narrowed_sets.h"

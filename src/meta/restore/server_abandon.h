@@ -11,7 +11,7 @@
  */
 #pragma once
 
-#include "meta/fsm/fsm_recovery.h"
+#include "meta/restore/fsm_recovery.h"
 #include "meta/server/server_internal.h"
 
 /* Tells the replica which servers were abandoned. Call it when the state was opened or recovered. */
