@@ -42,7 +42,7 @@ ALLOWED: dict[str, list[str]] = {
         'meta/nodes/server_replica_sets.c replica_sets_json', 'meta/status/server_status_leader.c add_pgs',
         'meta/server/server_status.c status_request'],
     'holder_losses() judges the holder groups, by their own rules.': [
-        'cli/cluster/cmd_recover.c assess', 'cli/setup/rebuild_survey.c rebuild_groups_in_doubt',
+        'cli/recovery/cmd_recover.c assess', 'cli/recovery/rebuild_survey.c rebuild_groups_in_doubt',
         'meta/restore/restore_plan.c silent_node all_hold_everything'],
     'classes_adopt(), classes_bump() and holders_abandon() change the holder groups in the same entry.': [
         'meta/fsm/fsm_stores.c store_adopt stores_take', 'meta/restore/fsm_counter_bump.c bump_cluster',

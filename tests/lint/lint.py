@@ -84,7 +84,7 @@ KEY_READ = re.compile(r'\b(json_(u64|text|object_getn?|unpack\w*))\(([^,]*)')
 KEY_READERS = (
     'src/common/base/json_any.h', 'src/common/status/',
     'src/cli/mirror/', 'src/cli/setup/systemd_generator.c',  # the files and messages of mirrors
-    'src/cli/cluster/cmd_recover.c', 'src/cli/cluster/cmd_salvage.c', 'src/cli/cluster/recover_report.c',  # the saved report
+    'src/cli/recovery/cmd_recover.c', 'src/cli/recovery/cmd_salvage.c', 'src/cli/recovery/recover_report.c',  # the saved report
     'src/cli/cluster/cmd_ok_to_stop.c', 'src/cli/setup/join_replace.c', 'src/meta/status/server_uptime.c',  # sets
     'src/gateway/auth/', 'src/gateway/files/', 'src/gateway/s3/', 'src/gateway/upload/',  # request bodies and policies
     'src/gateway/administration/cluster_files.c',

@@ -9,7 +9,7 @@
 
 #include "cli/cluster/cmd_class.h"
 #include "cli/cluster/cmd_damaged.h"
-#include "cli/cluster/recover.h"
+#include "cli/recovery/recover.h"
 #include "common/config/progress.h"
 #include "common/status/holder_sets.h"
 

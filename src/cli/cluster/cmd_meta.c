@@ -8,8 +8,8 @@
 
 #include "admin/status_documents.h"
 #include "admin/meta_admin.h"
-#include "cli/cluster/meta_load.h"
-#include "cli/cluster/restore.h"
+#include "cli/recovery/meta_load.h"
+#include "cli/recovery/restore.h"
 
 #define MOVE_ANSWER_MS 5000
 #define BACKUP_NS (UINT64_C(6) * 3600 * NS_PER_S) /* The leader bounds each piece, so this only has to exceed the largest backup. */

@@ -6,7 +6,7 @@
  */
 #include <unistd.h>
 
-#include "cli/cluster/saved_metadata.h"
+#include "cli/recovery/saved_metadata.h"
 #include "common/wire/recovery.h"
 #include "common/config/daemon.h"
 

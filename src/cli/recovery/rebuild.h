@@ -9,8 +9,8 @@
 
 #include <limits.h>
 
-#include "cli/cluster/restore.h"
-#include "cli/cluster/saved_metadata.h"
+#include "cli/recovery/restore.h"
+#include "cli/recovery/saved_metadata.h"
 #include "cli/setup/setup.h"
 #include "datadir/disk_info.h"
 

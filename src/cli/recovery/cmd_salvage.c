@@ -9,7 +9,7 @@
  */
 #include <stdio.h>
 
-#include "cli/cluster/recover.h"
+#include "cli/recovery/recover.h"
 #include "common/wire/salvage.h"
 
 #define POLL_MS 100

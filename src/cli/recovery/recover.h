@@ -8,7 +8,7 @@
 #pragma once
 
 #include "admin/inspect/stripe_scan.h"
-#include "cli/cluster/restore.h"
+#include "cli/recovery/restore.h"
 #include "cli/tercet.h"
 #include "common/wire/recovery.h"
 

@@ -11,7 +11,7 @@
 
 #include <stdio.h>
 
-#include "cli/cluster/restore.h"
+#include "cli/recovery/restore.h"
 #include "cli/tercet.h"
 #include "common/store/dump_file.h"
 

@@ -9,8 +9,8 @@
  */
 #include <stdio.h>
 
-#include "cli/cluster/restore.h"
-#include "cli/cluster/saved_metadata.h"
+#include "cli/recovery/restore.h"
+#include "cli/recovery/saved_metadata.h"
 #include "meta/replica/replica.h"
 
 #define ASK_MS 3000

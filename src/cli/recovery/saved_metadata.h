@@ -9,8 +9,8 @@
  */
 #pragma once
 
-#include "cli/cluster/meta_load.h"
-#include "cli/cluster/restore.h"
+#include "cli/recovery/meta_load.h"
+#include "cli/recovery/restore.h"
 #include "meta/restore/fsm_recovery.h"
 
 struct saved_node {

@@ -7,8 +7,8 @@
  * then counts the placement groups with too many missing disks to be sure where their data is, and rebuild_fetch_head() reads the header of
  * a backup, which has the cluster's name. Nothing here changes anything.
  */
-#include "cli/cluster/restore.h"
-#include "cli/setup/rebuild.h"
+#include "cli/recovery/rebuild.h"
+#include "cli/recovery/restore.h"
 #include "common/wire/narrowed_sets.h"
 #include "common/wire/recovery.h"
 

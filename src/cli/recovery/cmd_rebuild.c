@@ -14,10 +14,10 @@
  */
 #include <inttypes.h>
 
-#include "cli/cluster/recover.h"
-#include "cli/cluster/restore.h"
-#include "cli/cluster/running_servers.h"
-#include "cli/setup/rebuild.h"
+#include "cli/recovery/rebuild.h"
+#include "cli/recovery/recover.h"
+#include "cli/recovery/restore.h"
+#include "cli/recovery/running_servers.h"
 
 #define AWAIT_NS (60 * NS_PER_S)
 

@@ -8,7 +8,7 @@
  */
 #include <inttypes.h>
 
-#include "cli/setup/rebuild.h"
+#include "cli/recovery/rebuild.h"
 #include "common/auth/own_key.h"
 #include "common/host/program.h"
 

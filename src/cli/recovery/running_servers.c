@@ -3,7 +3,7 @@
  * Searches for metadata servers of a cluster that are still running (see running_servers.h). Each round queries all new addresses at once,
  * so it takes at most one timeout.
  */
-#include "cli/cluster/running_servers.h"
+#include "cli/recovery/running_servers.h"
 
 
 #include "cli/tercet.h"

@@ -13,8 +13,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cli/cluster/recover.h"
-#include "cli/cluster/restore.h"
+#include "cli/recovery/recover.h"
+#include "cli/recovery/restore.h"
 #include "common/config/daemon.h"
 #include "common/host/atomic_file.h"
 

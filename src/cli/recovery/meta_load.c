@@ -3,15 +3,15 @@
  * Loads a dump or a backup into new metadata servers. The whole file is checked first. The servers are then formatted with the dump's
  * genesis, and its rows are sent as entries of the new log. A load that was interrupted resumes when it is run again.
  */
-#include "cli/cluster/meta_load.h"
+#include "cli/recovery/meta_load.h"
 
 #include <inttypes.h>
 #include <sodium.h>
 
-#include "cli/cluster/recover.h"
-#include "cli/cluster/restore.h"
-#include "cli/cluster/running_servers.h"
-#include "cli/cluster/saved_metadata.h"
+#include "cli/recovery/recover.h"
+#include "cli/recovery/restore.h"
+#include "cli/recovery/running_servers.h"
+#include "cli/recovery/saved_metadata.h"
 #include "common/base/le.h"
 #include "common/env/vfs_tree.h"
 #include "meta/nodes/fsm_replication.h"

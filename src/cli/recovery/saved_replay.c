@@ -6,7 +6,7 @@
  * Each node may have any part of the log, so the replay moves from node to node until none of them has the next entry. Corrupt parts are
  * skipped, and saved_note_gap() tells the operator if the nodes know of later changes than the replay reached.
  */
-#include "cli/cluster/saved_metadata.h"
+#include "cli/recovery/saved_metadata.h"
 #include "common/env/vfs_tree.h"
 #include "common/store/shipped_log.h"
 

@@ -13,10 +13,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "cli/cluster/recover.h"
-#include "cli/cluster/restore.h"
-#include "cli/cluster/running_servers.h"
-#include "cli/cluster/saved_metadata.h"
+#include "cli/recovery/recover.h"
+#include "cli/recovery/restore.h"
+#include "cli/recovery/running_servers.h"
+#include "cli/recovery/saved_metadata.h"
 #include "cli/setup/setup.h"
 
 #define PROBE_MS 2000

@@ -7,7 +7,7 @@
  */
 #include <uthash.h>
 
-#include "cli/cluster/recover.h"
+#include "cli/recovery/recover.h"
 #include "common/host/helpers.h"
 #include "namespace/version_id.h"
 
