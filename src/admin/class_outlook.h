@@ -6,7 +6,7 @@
 #pragma once
 
 #include "common/status/status.h"
-#include "common/wire/class_preview.h"
+#include "common/wire/messages/class_preview.h"
 
 struct failure_domains {
     uint32_t count;

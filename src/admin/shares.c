@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "admin/query/leader.h"
-#include "common/wire/clients.h"
+#include "common/wire/messages/clients.h"
 #include "namespace/rules.h"
 
 struct share {

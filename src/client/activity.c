@@ -13,7 +13,7 @@
 #include <xxhash.h>
 
 #include "common/base/steps.h"
-#include "common/wire/activity.h"
+#include "common/wire/messages/activity.h"
 
 #define TABLE_ROWS 64u
 #define MERGE_PASSES 16u              /* Each moves the light directories up by one level. */

@@ -262,10 +262,10 @@ struct schedule;
 struct tc_call *tc_schedule(struct tc_client *c, uint64_t dir, uint32_t uid, const struct schedule *schedule, tc_bytes_fn *fn, void *arg);
 /* The answer is an encoded struct usage_res: what is below @dir, and with @above the quotas that apply to it. */
 struct tc_call *tc_usage(struct tc_client *c, uint64_t dir, bool above, tc_bytes_fn *fn, void *arg);
-/* The answer is an encoded struct snapshot_diff_res (common/wire/snapshot_diff.h). */
+/* The answer is an encoded struct snapshot_diff_res (common/wire/messages/snapshot_diff.h). */
 struct snapshot_diff_req;
 struct tc_call *tc_snapshot_diff(struct tc_client *c, const struct snapshot_diff_req *req, tc_bytes_fn *fn, void *arg);
-/* The answer is an encoded struct snapshot_list_res (common/wire/schedule.h). */
+/* The answer is an encoded struct snapshot_list_res (common/wire/messages/schedule.h). */
 struct tc_call *tc_snapshot_list(struct tc_client *c, uint64_t dir, uint32_t after, tc_bytes_fn *fn, void *arg);
 /*
  * The lineage of the directory or view @dir (namespace/lineage.h), up to the root of the filesystem or to @stop. It ends early where the

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "client/client.h"
-#include "common/wire/owners.h"
+#include "common/wire/messages/owners.h"
 
 /*
  * Performs the OWNER_CLAIM or OWNER_SHARE @req, whose serial number is ignored, with all the steps that lead up to it. It can be repeated

@@ -6,7 +6,7 @@
 #include <fcntl.h>
 #include <string.h>
 
-#include "common/wire/versioning.h"
+#include "common/wire/messages/versioning.h"
 
 int mount_request_from(int fd, int source, uint16_t type, const void *req, void *res)
 {

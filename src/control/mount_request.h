@@ -7,7 +7,7 @@
 
 #include "common/config/cli.h"
 #include "common/host/helpers.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "control/control.h"
 #include "control/mount_path.h"
 

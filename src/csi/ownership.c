@@ -15,7 +15,7 @@
 
 #include "common/base/log.h"
 #include "common/config/cli.h"
-#include "common/wire/owners.h"
+#include "common/wire/messages/owners.h"
 #include "csi/capability.h"
 #include "csi/ids.h"
 #include "csi/message.h"

@@ -8,7 +8,7 @@
 #pragma once
 
 #include "fuse/fuse_internal.h"
-#include "common/wire/versioning.h"
+#include "common/wire/messages/versioning.h"
 
 /* These act on the directory op->ino, and pass @op and the encoded reply to @answered. */
 void bucket_versions_list(struct fop *op, const struct version_list_req *req, tc_bytes_fn *answered);

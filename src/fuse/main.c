@@ -27,7 +27,7 @@
 #include "common/base/log.h"
 #include "common/config/cli.h"
 #include "common/host/takeover_memory.h"
-#include "common/wire/clients.h"
+#include "common/wire/messages/clients.h"
 #include "fuse/accounting.h"
 #include "fuse/pages/bulk_reply.h"
 #include "fuse/server_probe.h"

@@ -18,7 +18,7 @@
 #include "common/config/supervisor.h"
 #include "common/env/os_env.h"
 #include "common/store/space_reserve.h"
-#include "common/wire/notify.h"
+#include "common/wire/messages/notify.h"
 #include "meta/fsm/fsm.h"
 #include "meta/server/server.h"
 #include "meta/status/server_notify.h"

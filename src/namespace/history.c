@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "namespace/version_id.h"
 
 struct found {

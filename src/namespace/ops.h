@@ -19,10 +19,10 @@
  */
 #pragma once
 
-#include "common/wire/owners.h"
-#include "common/wire/retention.h"
+#include "common/wire/messages/owners.h"
+#include "common/wire/messages/retention.h"
+#include "common/wire/messages/versioning.h"
 #include "common/wire/schema.h"
-#include "common/wire/versioning.h"
 
 enum ns_trait {
     NS_HOLDER_PASSES = 1, /* the holder of the inode's write lease bypasses the leader's queues */

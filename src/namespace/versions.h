@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/wire/versioning.h"
+#include "common/wire/messages/versioning.h"
 
 #define VERSION_NOW UINT64_MAX
 

@@ -8,7 +8,7 @@
 #pragma once
 
 #include "common/status/problems.h"
-#include "common/wire/notify.h"
+#include "common/wire/messages/notify.h"
 
 #define TARGET_HEADERS_MAX 8u
 

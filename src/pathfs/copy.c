@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "common/wire/classes.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "namespace/acl.h"
 #include "pathfs/publish.h"
 #include "pathfs/walk.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The requests about retention locks, in the form that waits on a fiber. common/wire/retention.h describes them and their errors. */
+/* The requests about retention locks, in the form that waits on a fiber. common/wire/messages/retention.h describes them and their errors. */
 #pragma once
 
-#include "common/wire/retention.h"
+#include "common/wire/messages/retention.h"
 #include "pathfs/calls.h"
 
 int pathfs_retention(struct fiber *f, struct retention_req req);

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The requests about versioned directories (common/wire/versioning.h), in the form that waits on a fiber. To upload a version, use
+ * The requests about versioned directories (common/wire/messages/versioning.h), in the form that waits on a fiber. To upload a version, use
  * pathfs_publish(). A version that is not current has no name, and is opened by its inode number after pathfs_refer(). Its content is that
  * of the version for as long as node.version is its ID.
  */
 #pragma once
 
-#include "common/wire/versioning.h"
+#include "common/wire/messages/versioning.h"
 #include "namespace/version_id.h"
 #include "pathfs/calls.h"
 

@@ -5,8 +5,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/wire/class_notices.h"
-#include "common/wire/migration.h"
+#include "common/wire/messages/class_notices.h"
+#include "common/wire/messages/migration.h"
 #include "meta/class/reclassify_int.h"
 
 static struct followed_file *find(const struct class_follower *node, uint64_t ino)

@@ -5,7 +5,7 @@
  */
 #include <sys/stat.h>
 
-#include "common/wire/migration.h"
+#include "common/wire/messages/migration.h"
 #include "sim/class_follower.h"
 #include "sim/classes.h"
 #include "sim/stripe_work.h"

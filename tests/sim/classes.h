@@ -2,8 +2,8 @@
 /* Storage classes in a simulated cluster (PROTOCOL 23). */
 #pragma once
 
-#include "common/wire/class_admin.h"
 #include "common/wire/groups.h"
+#include "common/wire/messages/class_admin.h"
 #include "sim/cluster.h"
 
 /* Sends a class command without waiting for its result. */

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <sys/mman.h>
 
-#include "common/wire/digests.h"
-#include "common/wire/stripes.h"
+#include "common/wire/messages/digests.h"
+#include "common/wire/messages/stripes.h"
 #include "common/wire/wire.h"
 #include "meta/replica/raft_wire.h"
 

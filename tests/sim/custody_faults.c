@@ -6,7 +6,7 @@
 #include <inttypes.h>
 
 #include "common/store/space_reserve.h"
-#include "common/wire/accept.h"
+#include "common/wire/messages/accept.h"
 #include "meta/fsm/fsm.h"
 #include "sim/custody.h"
 #include "sim/stripe_faults.h"

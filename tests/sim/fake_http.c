@@ -7,7 +7,7 @@
 #include <strings.h>
 
 #include "client/clock.h"
-#include "common/wire/clock.h"
+#include "common/wire/messages/clock.h"
 #include "gateway/archive/archive.h"
 #include "gateway/auth/login.h"
 #include "gateway/http/arrival.h"

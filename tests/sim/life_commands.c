@@ -6,7 +6,7 @@
 #include "admin/node_admin.h"
 #include "admin/quarantine.h"
 #include "admin/scrub.h"
-#include "common/wire/accept.h"
+#include "common/wire/messages/accept.h"
 #include "sim/classes.h"
 #include "sim/life.h"
 

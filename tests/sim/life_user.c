@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/wire/retention.h"
+#include "common/wire/messages/retention.h"
 #include "sim/actor.h"
 #include "sim/life.h"
 

@@ -5,11 +5,11 @@
  */
 #include <stdio.h>
 
-#include "common/wire/clients.h"
-#include "common/wire/clock.h"
-#include "common/wire/disk_kind.h"
-#include "common/wire/recovery.h"
-#include "common/wire/replication.h"
+#include "common/wire/messages/clients.h"
+#include "common/wire/messages/clock.h"
+#include "common/wire/messages/disk_kind.h"
+#include "common/wire/messages/recovery.h"
+#include "common/wire/messages/replication.h"
 #include "sim/classes.h"
 #include "sim/keyring.h"
 

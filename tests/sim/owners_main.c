@@ -16,7 +16,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/wire/owners.h"
+#include "common/wire/messages/owners.h"
 #include "sim/check_sessions.h"
 #include "sim/excuses.h"
 #include "sim/nemesis.h"

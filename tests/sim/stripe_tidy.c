@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "common/base/block_checksum.h"
-#include "common/wire/migration.h"
+#include "common/wire/messages/migration.h"
 #include "meta/class/class.h"
 #include "sim/stripe_oracle.h"
 #include "storage/server/server_int.h"

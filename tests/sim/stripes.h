@@ -6,7 +6,7 @@
 #pragma once
 
 #include "common/fiber/fiber.h"
-#include "common/wire/stripes.h"
+#include "common/wire/messages/stripes.h"
 #include "sim/classes.h"
 #include "sim/scene.h"
 #include "sim/stripe_oracle.h"

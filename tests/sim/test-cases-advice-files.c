@@ -2,7 +2,7 @@
 /* Follows the advice of `tercet status` for files, their snapshots, and the cluster time that dates them (see advice.h). */
 #include <sys/stat.h>
 
-#include "common/wire/clock.h"
+#include "common/wire/messages/clock.h"
 #include "meta/snapshot/snapshot_int.h"
 #include "meta/snapshot/snapshot_rate.h"
 #include "sim/advice.h"

@@ -2,7 +2,7 @@
 /* Checks that the acknowledgement of one loss never hides another (PROTOCOL 4.18). */
 #include <limits.h>
 
-#include "common/wire/losses.h"
+#include "common/wire/messages/losses.h"
 #include "sim/advice.h"
 #include "sim/lost_data.h"
 

@@ -2,7 +2,7 @@
 /* Follows the advice of `tercet status` for storage nodes, placement groups and the replication factor (see advice.h). */
 #include <limits.h>
 
-#include "common/wire/replication.h"
+#include "common/wire/messages/replication.h"
 #include "sim/advice.h"
 #include "sim/lost_data.h"
 #include "storage/chunks/chunk_store.h"

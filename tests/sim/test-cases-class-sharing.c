@@ -3,7 +3,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
-#include "common/wire/class_notices.h"
+#include "common/wire/messages/class_notices.h"
 #include "meta/class/class.h"
 #include "sim/stripes.h"
 #include "storage/chunks/chunk_salvage.h"

@@ -10,8 +10,8 @@
 #include <sys/stat.h>
 
 #include "admin/inspect/damaged.h"
-#include "common/wire/accept.h"
-#include "common/wire/salvage.h"
+#include "common/wire/messages/accept.h"
+#include "common/wire/messages/salvage.h"
 #include "meta/nodes/fsm_replication.h"
 #include "meta/restore/fsm_salvage.h"
 #include "sim/lost_data.h"

@@ -3,7 +3,7 @@
 #include <sys/stat.h>
 
 #include "common/base/work.h"
-#include "common/wire/class_notices.h"
+#include "common/wire/messages/class_notices.h"
 #include "sim/stripes.h"
 #include "storage/chunks/chunk_salvage.h"
 #include "storage/stripes/finder.h"

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
-#include "common/wire/poll_sizes.h"
+#include "common/wire/messages/poll_sizes.h"
 #include "sim/kernel.h"
 #include "sim/scene.h"
 

@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "common/base/work.h"
-#include "common/wire/damage.h"
+#include "common/wire/messages/damage.h"
 #include "meta/nodes/fsm_replication.h"
 #include "sim/lost_data.h"
 #include "sim/scene.h"

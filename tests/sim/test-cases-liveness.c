@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "common/wire/snapshot_diff.h"
+#include "common/wire/messages/snapshot_diff.h"
 #include "namespace/acl.h"
 #include "sim/kernel.h"
 #include "sim/scene.h"

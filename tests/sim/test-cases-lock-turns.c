@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
-#include "common/wire/lock_notice.h"
+#include "common/wire/messages/lock_notice.h"
 #include "meta/fsm/fsm.h"
 #include "sim/scene.h"
 

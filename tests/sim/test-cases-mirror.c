@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "common/wire/block_versions.h"
-#include "common/wire/snapshot_diff.h"
+#include "common/wire/messages/snapshot_diff.h"
 #include "sim/scene.h"
 #include "unit/seed-offset.h"
 

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "client/inodes/inodes.h"
-#include "common/wire/owners.h"
+#include "common/wire/messages/owners.h"
 #include "sim/nemesis.h"
 #include "sim/scene.h"
 

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "common/wire/digests.h"
+#include "common/wire/messages/digests.h"
 #include "meta/nodes/fsm_replication.h"
 #include "sim/restore.h"
 #include "sim/scene.h"

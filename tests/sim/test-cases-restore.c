@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/wire/salvage.h"
+#include "common/wire/messages/salvage.h"
 #include "meta/restore/fsm_salvage.h"
 #include "meta/snapshot/snapshot.h"
 #include "sim/restore.h"

@@ -10,7 +10,7 @@
 #include "common/env/vfs_tree.h"
 #include "common/status/status.h"
 #include "common/store/space_marks.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "meta/events/events.h"
 #include "meta/fsm/fsm.h"
 #include "meta/server/server_internal.h"

@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 
 #include "common/status/status.h"
-#include "common/wire/clock.h"
+#include "common/wire/messages/clock.h"
 #include "meta/retention/retention.h"
 #include "sim/scene.h"
 

@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 
 #include "common/base/work.h"
-#include "common/wire/class_notices.h"
+#include "common/wire/messages/class_notices.h"
 #include "meta/class/reclassify_int.h"
 #include "unit/fsm-world.h"
 

@@ -3,7 +3,7 @@
 #include <check.h>
 
 #include "client/activity.h"
-#include "common/wire/activity.h"
+#include "common/wire/messages/activity.h"
 
 static uint64_t now;
 static struct activity *a;

@@ -4,8 +4,8 @@
 
 #include "common/base/le.h"
 #include "common/base/work.h"
-#include "common/wire/recovery.h"
-#include "common/wire/replication.h"
+#include "common/wire/messages/recovery.h"
+#include "common/wire/messages/replication.h"
 #include "meta/class/class_restore.h"
 #include "meta/nodes/fsm_replication.h"
 #include "meta/replica/replica.h"

@@ -2,7 +2,7 @@
 /* Tests the class of blocks that several files or names share, and the notices of changed classes (PROTOCOL 23.5 and 23.18). */
 #include <stdio.h>
 
-#include "common/wire/migration.h"
+#include "common/wire/messages/migration.h"
 #include "unit/class-world.h"
 
 enum { MANY = 3000 };

@@ -3,8 +3,8 @@
 #include <check.h>
 #include <sys/stat.h>
 
-#include "common/wire/replication.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/replication.h"
+#include "common/wire/messages/schedule.h"
 #include "meta/class/class.h"
 #include "unit/fsm-world.h"
 

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "common/base/work.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "meta/quota/quota.h"
 #include "meta/snapshot/diff.h"
 #include "meta/snapshot/snapshot.h"

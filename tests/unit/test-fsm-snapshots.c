@@ -11,8 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/wire/clock.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/clock.h"
+#include "common/wire/messages/schedule.h"
 #include "meta/snapshot/diff.h"
 #include "namespace/lineage.h"
 #include "unit/fsm-world.h"

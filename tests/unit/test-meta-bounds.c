@@ -8,7 +8,7 @@
 
 #include "common/base/log.h"
 #include "common/base/work.h"
-#include "common/wire/clients.h"
+#include "common/wire/messages/clients.h"
 #include "meta/fsm/fsm_int.h"
 #include "unit/meta-crowd.h"
 #include "unit/op-batch.h"

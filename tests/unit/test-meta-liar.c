@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/wire/retention.h"
+#include "common/wire/messages/retention.h"
 #include "meta/fsm/standing_check.h"
 #include "meta/versions/versions.h"
 #include "unit/lies.h"

@@ -9,7 +9,7 @@
 #include <xxhash.h>
 
 #include "client/quorum/quorum.h"
-#include "common/wire/stripes.h"
+#include "common/wire/messages/stripes.h"
 #include "sim/sim.h"
 
 #define STORES 4

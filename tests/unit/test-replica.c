@@ -11,8 +11,8 @@
 
 #include "common/base/log.h"
 #include "common/store/aside.h"
-#include "common/wire/probes.h"
-#include "common/wire/recovery.h"
+#include "common/wire/messages/probes.h"
+#include "common/wire/messages/recovery.h"
 #include "meta/replica/raft_wire.h"
 #include "meta/replica/replica.h"
 #include "meta/replica/replica_disk.h"

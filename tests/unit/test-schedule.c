@@ -10,9 +10,9 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "common/wire/clock.h"
-#include "common/wire/retention.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/clock.h"
+#include "common/wire/messages/retention.h"
+#include "common/wire/messages/schedule.h"
 #include "meta/events/early_expiry.h"
 #include "unit/fsm-world.h"
 

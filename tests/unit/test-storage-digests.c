@@ -6,7 +6,7 @@
  */
 #include "common/base/le.h"
 #include "common/base/log.h"
-#include "common/wire/digests.h"
+#include "common/wire/messages/digests.h"
 #include "sim/digest_audit.h"
 #include "storage-world.h"
 

@@ -3,7 +3,7 @@
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
 #include "common/wire/classes.h"
-#include "common/wire/disk_kind.h"
+#include "common/wire/messages/disk_kind.h"
 #include "storage-world.h"
 
 static struct world *w;

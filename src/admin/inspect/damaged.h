@@ -6,7 +6,7 @@
 #pragma once
 
 #include "admin/inspect/replica_walk.h"
-#include "common/wire/damage.h"
+#include "common/wire/messages/damage.h"
 
 #define DAMAGED_CHUNKS_MAX 65536u
 #define DAMAGED_FILES_MAX 10000u

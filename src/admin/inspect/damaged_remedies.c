@@ -2,8 +2,8 @@
 /* What an administrator can do about lost data, apart from restoring or deleting the files (see damaged.h). */
 #include "admin/inspect/damaged.h"
 #include "admin/query/leader.h"
-#include "common/wire/accept.h"
-#include "common/wire/losses.h"
+#include "common/wire/messages/accept.h"
+#include "common/wire/messages/losses.h"
 
 #define STRIPE_TIMEOUT_MS 120000 /* for a round, which may wait for its turn and for slow disks */
 

@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 
 #include "admin/query/leader.h"
-#include "common/wire/history_list.h"
+#include "common/wire/messages/history_list.h"
 
 #define ANSWER_MS 3000 /* After this, the leader is searched for again. */
 

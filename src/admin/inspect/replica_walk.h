@@ -12,7 +12,7 @@
 
 #include "admin/inspect/seen_set.h"
 #include "admin/query/storage_query.h"
-#include "common/wire/stripe_audit.h"
+#include "common/wire/messages/stripe_audit.h"
 
 /* A summary of one node's reply to READ: its numbers of data blocks and corrupt blocks (@unknown), and its newest block version. */
 struct replica_version {

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "admin/query/ask.h"
-#include "common/wire/stripe_audit.h"
+#include "common/wire/messages/stripe_audit.h"
 
 struct stripe_scan {
     const struct map *map;

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "cli/tercet.h"
-#include "common/wire/class_admin.h"
+#include "common/wire/messages/class_admin.h"
 
 #define CLASS_MOVES_NO_REPLICAS "new data is not moved or compressed, because it would keep as many replicas on the same disks"
 

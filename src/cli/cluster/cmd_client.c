@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "cli/tercet.h"
-#include "common/wire/clients.h"
+#include "common/wire/messages/clients.h"
 
 #define POLL_NS (50 * NS_PER_MS)
 

@@ -4,7 +4,7 @@
 
 #include "cli/tercet.h"
 #include "common/base/timestamp.h"
-#include "common/wire/clock.h"
+#include "common/wire/messages/clock.h"
 
 static bool yes;
 

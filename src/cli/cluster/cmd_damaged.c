@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "cli/cluster/cmd_damaged.h"
-#include "common/wire/losses.h"
+#include "common/wire/messages/losses.h"
 
 #define RANGES_SHOWN 8u
 #define ACKNOWLEDGE_NS (30 * NS_PER_S)

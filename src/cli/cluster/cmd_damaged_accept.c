@@ -13,7 +13,7 @@
 #include <stdio.h>
 
 #include "cli/cluster/cmd_damaged.h"
-#include "common/wire/accept.h"
+#include "common/wire/messages/accept.h"
 
 #define PAUSE_MS_MIN 250u
 #define PAUSE_MS_MAX 8000u /* The pause doubles while there is no progress, and the command gives up after this one. */

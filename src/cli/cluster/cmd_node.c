@@ -15,7 +15,7 @@
 #include "cli/mount/mount_cluster.h"
 #include "cli/setup/setup.h"
 #include "common/wire/classes.h"
-#include "common/wire/disk_kind.h"
+#include "common/wire/messages/disk_kind.h"
 
 #define POLL_MS 250
 #define KIND_TIMEOUT_MS 15000

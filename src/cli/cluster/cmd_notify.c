@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "cli/tercet.h"
-#include "common/wire/notify.h"
+#include "common/wire/messages/notify.h"
 
 #define POLL_MS 300
 

@@ -12,7 +12,7 @@
 #include "admin/status_documents.h"
 #include "cli/tercet.h"
 #include "common/config/progress.h"
-#include "common/wire/replication.h"
+#include "common/wire/messages/replication.h"
 
 #define POLL_MS 250
 #define UNSET UINT64_MAX

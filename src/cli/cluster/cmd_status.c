@@ -11,7 +11,7 @@
 
 #include "admin/status_documents.h"
 #include "cli/tercet.h"
-#include "common/wire/clock.h"
+#include "common/wire/messages/clock.h"
 #include "namespace/mirror_name.h"
 
 /* ---- for humans --------------------------------------------------------------------------------- */

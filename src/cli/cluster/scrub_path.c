@@ -16,7 +16,7 @@
 #include "cli/cluster/path_walk.h"
 #include "common/config/progress.h"
 #include "common/host/helpers.h"
-#include "common/wire/damage.h"
+#include "common/wire/messages/damage.h"
 
 #define AT_ONCE 16U /* chunks of one request */
 #define CHUNKS_TIMEOUT_MS 60000

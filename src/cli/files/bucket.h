@@ -6,7 +6,7 @@
 #pragma once
 
 #include "cli/tercet.h"
-#include "common/wire/versioning.h"
+#include "common/wire/messages/versioning.h"
 #include "control/mount_request.h"
 
 /* ---- bucket_rows.c ---- */

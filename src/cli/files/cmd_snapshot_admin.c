@@ -16,7 +16,7 @@
 #include "cli/files/cmd_snapshot.h"
 #include "cli/tercet.h"
 #include "cli/user_name.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "control/snapshot_lock.h"
 #include "namespace/mirror_name.h"
 

@@ -2,7 +2,7 @@
 /* Decides whether a restore would put files into a directory that admits more users than their own did. */
 #pragma once
 
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "namespace/barrier.h"
 
 /* A directory that cannot be examined counts as admitting nobody. */

@@ -6,8 +6,8 @@
 #pragma once
 
 #include "cli/tercet.h"
-#include "common/wire/retention.h"
-#include "common/wire/versioning.h"
+#include "common/wire/messages/retention.h"
+#include "common/wire/messages/versioning.h"
 #include "control/mount_request.h"
 
 /* The zero value is an ordinary directory. */

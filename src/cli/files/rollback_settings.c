@@ -16,7 +16,7 @@
 
 #include "cli/cluster/data.h"
 #include "common/base/units.h"
-#include "common/wire/class_admin.h"
+#include "common/wire/messages/class_admin.h"
 #include "namespace/quota_rule.h"
 
 #define QUOTA_TRIES 10 /* Each waits a few seconds for a leader. Giving up leaves a directory without its quota. */

@@ -11,7 +11,7 @@
 #include "cli/cluster/data.h"
 #include "cli/files/protection.h"
 #include "cli/mount/mount_cluster.h"
-#include "common/wire/class_admin.h"
+#include "common/wire/messages/class_admin.h"
 #include "control/mount_request.h"
 #include "mirror/document.h"
 #include "mirror/send/settings.h"

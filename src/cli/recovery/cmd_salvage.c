@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 #include "cli/recovery/recover.h"
-#include "common/wire/salvage.h"
+#include "common/wire/messages/salvage.h"
 
 #define POLL_MS 100
 #define BLOCKED_NS (10 * NS_PER_S) /* Storage nodes need a few seconds to register with restored metadata servers. */

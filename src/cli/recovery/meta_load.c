@@ -16,7 +16,7 @@
 #include "common/env/vfs_tree.h"
 #include "meta/nodes/fsm_replication.h"
 #include "meta/replica/kv_dump.h"
-#include "common/wire/clock.h"
+#include "common/wire/messages/clock.h"
 
 enum { ROW_MAX = 16 << 20, PIECE_BYTES = 256 << 10 };
 #define PIECE_MS 10000

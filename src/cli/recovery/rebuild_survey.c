@@ -9,8 +9,8 @@
  */
 #include "cli/recovery/rebuild.h"
 #include "cli/recovery/restore.h"
+#include "common/wire/messages/recovery.h"
 #include "common/wire/narrowed_sets.h"
-#include "common/wire/recovery.h"
 
 #define MAP_MS 30000
 

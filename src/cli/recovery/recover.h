@@ -10,7 +10,7 @@
 #include "admin/inspect/stripe_scan.h"
 #include "cli/recovery/restore.h"
 #include "cli/tercet.h"
-#include "common/wire/recovery.h"
+#include "common/wire/messages/recovery.h"
 
 /* ---- cmd_salvage.c: the comparison that follows every restore (PROTOCOL 1.13) ---- */
 

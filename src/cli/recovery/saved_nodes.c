@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "cli/recovery/saved_metadata.h"
-#include "common/wire/recovery.h"
+#include "common/wire/messages/recovery.h"
 #include "common/config/daemon.h"
 
 #define PIECE_MS 30000

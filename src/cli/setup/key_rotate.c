@@ -21,7 +21,7 @@
 #include "common/auth/own_key.h"
 #include "common/auth/rights.h"
 #include "common/host/program.h"
-#include "common/wire/secrets.h"
+#include "common/wire/messages/secrets.h"
 
 #define ASK_MS 4000
 #define ATTEMPTS 3

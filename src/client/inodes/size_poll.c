@@ -16,7 +16,7 @@
  * inode.followed is set while any of this is under way. The file may be listed again meanwhile, and then stays listed.
  */
 #include "client/inodes/kernel_size.h"
-#include "common/wire/poll_sizes.h"
+#include "common/wire/messages/poll_sizes.h"
 
 #define REFRESH_NS (250 * NS_PER_MS) /* for older servers, where each attempt takes the lease from the writer */
 #define RAISING_MAX 4u               /* More updates would time out while they wait for threads, and delay invalidations. */

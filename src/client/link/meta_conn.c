@@ -25,8 +25,8 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "namespace/ops.h"
-#include "common/wire/clients.h"
-#include "common/wire/lock_notice.h"
+#include "common/wire/messages/clients.h"
+#include "common/wire/messages/lock_notice.h"
 #include "common/wire/rpc.h"
 
 #define AVOID_NS (10 * NS_PER_S)

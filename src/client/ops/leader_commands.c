@@ -10,8 +10,8 @@
  */
 #include "client/ops/ops.h"
 
-#include "common/wire/snapshot_diff.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/snapshot_diff.h"
+#include "common/wire/messages/schedule.h"
 #include "namespace/ops.h"
 
 /* Any request. All but USAGE begin with a context. */

@@ -17,7 +17,7 @@
 #include "client/ops/locks_int.h"
 
 #include "common/base/test_rules.h"
-#include "common/wire/lock_notice.h"
+#include "common/wire/messages/lock_notice.h"
 
 static const struct call_kind lock_kind;
 

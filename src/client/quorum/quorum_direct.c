@@ -12,7 +12,7 @@
 #include "client/quorum/quorum_internal.h"
 
 #include "common/base/log.h"
-#include "common/wire/stripes.h"
+#include "common/wire/messages/stripes.h"
 
 #define PATIENCE_NS (3 * NS_PER_S) /* for a holder that answers pings */
 

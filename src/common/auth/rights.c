@@ -9,12 +9,12 @@
 #include <time.h>
 
 #include "common/base/test_rules.h"
-#include "common/wire/clients.h"
-#include "common/wire/clock.h"
-#include "common/wire/history_list.h"
-#include "common/wire/secrets.h"
-#include "common/wire/stripe_audit.h"
-#include "common/wire/stripes.h"
+#include "common/wire/messages/clients.h"
+#include "common/wire/messages/clock.h"
+#include "common/wire/messages/history_list.h"
+#include "common/wire/messages/secrets.h"
+#include "common/wire/messages/stripe_audit.h"
+#include "common/wire/messages/stripes.h"
 
 #define MAPPED_BITS 96 /* the length of the prefix of an IPv4-mapped address */
 

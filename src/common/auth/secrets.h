@@ -8,7 +8,7 @@
 #pragma once
 
 #include "common/env/env.h"
-#include "common/wire/secrets.h"
+#include "common/wire/messages/secrets.h"
 
 struct secrets_answer {
     struct secrets_res res; /* borrows from the members below */

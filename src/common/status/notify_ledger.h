@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "common/wire/notify.h"
+#include "common/wire/messages/notify.h"
 
 #define LEDGER_TARGET_MAX 512u /* the open entries of one target */
 /* The limit on the open entries, and also that on the resolved ones. A full ledger fits into one message. */

@@ -8,9 +8,9 @@
 #include <sodium.h>
 #include <sys/stat.h>
 
-#include "common/wire/retention.h"
-#include "common/wire/schedule.h"
-#include "common/wire/versioning.h"
+#include "common/wire/messages/retention.h"
+#include "common/wire/messages/schedule.h"
+#include "common/wire/messages/versioning.h"
 #include "fuse/caller/caller.h"
 
 #define LISTED_MAX 4096u

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "gateway/files/handlers.h"
 #include "gateway/home.h"
 #include "namespace/xattr_cache.h"

@@ -7,7 +7,7 @@
  * attributes or a setuid, setgid or sticky bit, if it has to stay private (restore_limits.h), if it has to become a version of its bucket,
  * or if the single step fails.
  */
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "gateway/files/protection.h"
 #include "gateway/files/restore_limits.h"
 #include "gateway/files/versions.h"

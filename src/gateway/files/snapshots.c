@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "common/base/json_any.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "gateway/files/handlers.h"
 #include "gateway/http/json_body.h"
 #include "namespace/mirror_name.h"

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "common/base/json_any.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "gateway/files/protection.h"
 #include "gateway/files/restore_limits.h"
 #include "gateway/http/flags.h"

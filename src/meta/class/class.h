@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/wire/class_preview.h"
+#include "common/wire/messages/class_preview.h"
 #include "meta/feature.h"
 
 struct class_notices_res;

@@ -6,7 +6,7 @@
  * row records its demand and the files for which it is counted, so it can be withdrawn when those no longer exist. Each file's *tallies*
  * count its claims by demand, which makes the cost of a query independent of their number.
  */
-#include "common/wire/migration.h"
+#include "common/wire/messages/migration.h"
 #include "meta/class/reclassify_int.h"
 
 struct claim {

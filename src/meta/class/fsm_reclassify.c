@@ -5,7 +5,7 @@
  * An operation only records what it has changed, and reclassify_finish() acts on that at the end of its entry. Work that has no bound, such
  * as visiting a directory that has moved, becomes a task or a scan, which further entries carry out one budget at a time.
  */
-#include "common/wire/class_notices.h"
+#include "common/wire/messages/class_notices.h"
 #include "meta/class/reclassify_int.h"
 #include "meta/versions/protected_tree.h"
 

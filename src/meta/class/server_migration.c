@@ -5,7 +5,7 @@
 #include <math.h>
 
 #include "common/wire/map_work.h"
-#include "common/wire/migration.h"
+#include "common/wire/messages/migration.h"
 #include "meta/class/class.h"
 #include "meta/fsm/placement_space.h"
 #include "meta/nodes/server_capacity.h"

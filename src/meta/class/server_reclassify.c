@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Proposes the entries that follow changed classes through the tree, and passes their notices to the storage nodes (PROTOCOL 23.18). */
-#include "common/wire/class_notices.h"
+#include "common/wire/messages/class_notices.h"
 #include "meta/class/class.h"
 #include "meta/server/server_internal.h"
 

@@ -2,7 +2,7 @@
 /* The leader's side of `tercet client` (PROTOCOL 2.11). */
 #pragma once
 
-#include "common/wire/clients.h"
+#include "common/wire/messages/clients.h"
 #include "meta/server/server_internal.h"
 
 void client_list_request(struct meta_server *s, const struct request *q);

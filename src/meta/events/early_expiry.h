@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "common/wire/events.h"
+#include "common/wire/messages/events.h"
 #include "meta/feature.h"
 
 #define EARLY_NAME_SIZE 24

@@ -13,7 +13,7 @@
  */
 #pragma once
 
-#include "common/wire/events.h"
+#include "common/wire/messages/events.h"
 #include "meta/feature.h"
 
 /* ---- the state machine ---- */

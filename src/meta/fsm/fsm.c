@@ -8,7 +8,7 @@
 
 #include "common/base/steps.h"
 #include "common/base/test_rules.h"
-#include "common/wire/class_notices.h"
+#include "common/wire/messages/class_notices.h"
 #include "meta/events/events.h"
 #include "meta/fsm/fsm_expiry.h"
 #include "meta/nodes/fsm_replication.h"

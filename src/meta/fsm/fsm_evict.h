@@ -2,7 +2,7 @@
 /* Evicted clients in the state machine (PROTOCOL 2.11). */
 #pragma once
 
-#include "common/wire/clients.h"
+#include "common/wire/messages/clients.h"
 #include "meta/fsm/fsm.h"
 
 #define EVICTED_KEPT 1024u /* sessions that are remembered without a time limit, at about 1 KiB of memory each */

@@ -2,7 +2,7 @@
 /* The replicated expiry horizon (expiry_horizon.h), and the entry that resets or confirms the cluster time (PROTOCOL 9.9). */
 #pragma once
 
-#include "common/wire/clock.h"
+#include "common/wire/messages/clock.h"
 #include "meta/fsm/expiry_horizon.h"
 #include "meta/fsm/fsm.h"
 

@@ -20,7 +20,7 @@
 #include <uthash.h>
 
 #include "common/wire/map.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "meta/clone/clone.h"
 #include "meta/fsm/expiry_horizon.h"
 #include "meta/fsm/fsm.h"

@@ -14,7 +14,7 @@
 #pragma once
 
 #include "common/auth/rights.h"
-#include "common/wire/secrets.h"
+#include "common/wire/messages/secrets.h"
 #include "meta/feature.h"
 
 /* ---- fsm_keys.c ---- */

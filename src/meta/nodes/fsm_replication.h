@@ -10,8 +10,8 @@
  */
 #pragma once
 
+#include "common/wire/messages/replication.h"
 #include "common/wire/narrowed_sets.h"
-#include "common/wire/replication.h"
 #include "meta/fsm/fsm.h"
 
 /* The target, which new replica sets get. fsm_genesis() has the same values. */

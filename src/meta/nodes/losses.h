@@ -2,7 +2,7 @@
 /* The list of lost data that an administrator has acknowledged (PROTOCOL 4.18). The metadata servers only store it for the nodes. */
 #pragma once
 
-#include "common/wire/losses.h"
+#include "common/wire/messages/losses.h"
 #include "meta/feature.h"
 
 /* ---- fsm/fsm_losses.c ---- */

@@ -2,7 +2,7 @@
 /* The leader's part in keeping the promises of the tables (PROTOCOL 6.14): it raises them, and lowers them only on an operator's word. */
 #pragma once
 
-#include "common/wire/class_admin.h"
+#include "common/wire/messages/class_admin.h"
 #include "meta/feature.h"
 
 struct plan_job;

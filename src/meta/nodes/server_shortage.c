@@ -10,8 +10,8 @@
 
 #include "common/base/test_rules.h"
 #include "common/store/space_marks.h"
+#include "common/wire/messages/schedule.h"
 #include "common/wire/narrowed_sets.h"
-#include "common/wire/schedule.h"
 #include "meta/class/class.h"
 #include "meta/class/migration.h"
 #include "meta/nodes/fsm_replication.h"

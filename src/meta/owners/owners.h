@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/wire/owners.h"
+#include "common/wire/messages/owners.h"
 #include "meta/fsm/fsm.h"
 
 struct inode;

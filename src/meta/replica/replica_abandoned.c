@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #include "common/env/vfs_tree.h"
-#include "common/wire/recovery.h"
+#include "common/wire/messages/recovery.h"
 #include "meta/replica/replica_int.h"
 
 #define MARKER "abandoned"

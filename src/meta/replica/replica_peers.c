@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "common/base/log.h"
-#include "common/wire/recovery.h"
+#include "common/wire/messages/recovery.h"
 #include "meta/replica/replica_int.h"
 
 #define ENDPOINT_MAX 255u

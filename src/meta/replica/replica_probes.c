@@ -10,7 +10,7 @@
 
 #include <string.h>
 
-#include "common/wire/probes.h"
+#include "common/wire/messages/probes.h"
 #include "common/wire/stall.h"
 #include "meta/replica/replica_int.h"
 

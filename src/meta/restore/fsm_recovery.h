@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "common/wire/recovery.h"
+#include "common/wire/messages/recovery.h"
 #include "meta/fsm/fsm.h"
 
 struct map;

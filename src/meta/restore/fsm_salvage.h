@@ -10,8 +10,8 @@
  */
 #pragma once
 
-#include "common/wire/recovery.h"
-#include "common/wire/salvage.h"
+#include "common/wire/messages/recovery.h"
+#include "common/wire/messages/salvage.h"
 #include "meta/fsm/fsm.h"
 
 struct inode;

@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "common/wire/versioning.h"
+#include "common/wire/messages/versioning.h"
 #include "meta/retention/policy.h"
 
 struct status_locks;

@@ -11,7 +11,7 @@
  * and one that was applied gets the kept reply without an entry.
  */
 #include "meta/server/server_internal.h"
-#include "common/wire/clients.h"
+#include "common/wire/messages/clients.h"
 #include "meta/fsm/fsm_queues.h"
 #include "meta/jobs/job.h"
 #include "meta/owners/owners.h"
@@ -24,7 +24,7 @@
 #include <sys/stat.h>
 
 #include "common/base/test_rules.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 
 /* ---- operations ---- */
 

@@ -6,8 +6,8 @@
  * size recovery; and a request for S waits in the inode's queue. Then it becomes a meta_op and is run again
  * from its frame when the wait is over.
  */
-#include "common/wire/accept.h"
-#include "common/wire/migration.h"
+#include "common/wire/messages/accept.h"
+#include "common/wire/messages/migration.h"
 #include "meta/class/migration.h"
 #include "meta/server/server_internal.h"
 #include "meta/class/class.h"
@@ -15,7 +15,7 @@
 #include "meta/restore/server_salvage.h"
 
 #include "common/base/test_rules.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "meta/nodes/server_capacity.h"
 #include "meta/retention/policy.h"
 #include "meta/server/requests.h"

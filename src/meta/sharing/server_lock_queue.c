@@ -17,7 +17,7 @@
 
 #include <utlist.h>
 
-#include "common/wire/lock_notice.h"
+#include "common/wire/messages/lock_notice.h"
 #include "meta/fsm/fsm_locks.h"
 #include "meta/sharing/server_deadlock.h"
 

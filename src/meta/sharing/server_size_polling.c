@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <utlist.h>
 
-#include "common/wire/poll_sizes.h"
+#include "common/wire/messages/poll_sizes.h"
 #include "namespace/sharing.h"
 
 static bool is_recalled(const struct lease_session *holder, uint64_t ino)

@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "common/wire/snapshot_diff.h"
+#include "common/wire/messages/snapshot_diff.h"
 #include "namespace/mirror_name.h"
 
 struct fsm;

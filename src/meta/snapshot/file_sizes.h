@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tells a storage node which chunks may exist in a range of inodes (FILE_SIZES in common/wire/damage.h). */
+/* Tells a storage node which chunks may exist in a range of inodes (FILE_SIZES in common/wire/messages/damage.h). */
 #pragma once
 
-#include "common/wire/damage.h"
+#include "common/wire/messages/damage.h"
 #include "meta/fsm/fsm.h"
 
 /* Answers one page from the applied state. The result borrows from @a. */

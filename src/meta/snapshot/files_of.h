@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the names of the files that show the blocks of given inodes (FILES_OF in common/wire/damage.h). */
+/* Finds the names of the files that show the blocks of given inodes (FILES_OF in common/wire/messages/damage.h). */
 #pragma once
 
-#include "common/wire/damage.h"
+#include "common/wire/messages/damage.h"
 #include "meta/fsm/fsm.h"
 
 /* Answers one page from the applied state. The result borrows from @a. */

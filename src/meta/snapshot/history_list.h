@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lists the trash, snapshots and versions of a directory with their attributes (HISTORY_LIST in common/wire/history_list.h). */
+/* Lists the trash, snapshots and versions of a directory with their attributes (HISTORY_LIST in common/wire/messages/history_list.h). */
 #pragma once
 
-#include "common/wire/history_list.h"
+#include "common/wire/messages/history_list.h"
 #include "meta/fsm/fsm.h"
 
 /* Answers one page from the applied state. The result borrows from @a and @req. */

@@ -11,7 +11,7 @@
 #include "meta/snapshot/server_snapshot_int.h"
 
 #include "common/base/work.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "meta/nodes/server_shortage.h"
 #include "meta/snapshot/snapshot_rate.h"
 

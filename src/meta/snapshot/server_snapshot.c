@@ -24,7 +24,7 @@
 
 #include "common/base/text.h"
 #include "common/base/work.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "meta/restore/fsm_salvage.h"
 #include "meta/server/server_narrow.h"
 

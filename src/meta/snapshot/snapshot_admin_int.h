@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "meta/fsm/fsm.h"
 
 /* ---- fsm_snapshot_blockers.c ---- */

@@ -5,12 +5,12 @@
  */
 #pragma once
 
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "meta/snapshot/snapshot.h"
 
 bool snapshot_is_locked(const struct fsm *f, const struct snapshot *s);
 /*
- * Applies a request that has a lock and no schedule. Besides those in common/wire/retention.h, the errors are NOENT, and BUSY for a
+ * Applies a request that has a lock and no schedule. Besides those in common/wire/messages/retention.h, the errors are NOENT, and BUSY for a
  * snapshot that a mirror has to delete at its source.
  */
 int snapshot_lock_apply(struct fsm *f, const struct snapshot_req *req);

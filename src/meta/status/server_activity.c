@@ -11,7 +11,7 @@
 #include "common/base/steps.h"
 #include "common/base/text.h"
 #include "common/status/loop_status.h"
-#include "common/wire/activity.h"
+#include "common/wire/messages/activity.h"
 #include "meta/server/server_internal.h"
 
 #define WINDOW_NS NS_PER_S

@@ -8,7 +8,7 @@
 
 #include "common/base/timestamp.h"
 #include "common/base/units.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "meta/nodes/server_shortage.h"
 
 #define REPAIRS_TOLERATED 20u      /* as many blocks as may be unreadable in an hour */

@@ -2,7 +2,7 @@
 /* Implements protected_tree.h. The settings are in the inode of the top directory, and a row for each tree lets entries find them all. */
 #include "meta/versions/protected_tree.h"
 
-#include "common/wire/retention.h"
+#include "common/wire/messages/retention.h"
 #include "meta/fsm/standing.h"
 #include "meta/versions/version_rows.h"
 

@@ -23,7 +23,7 @@ uint64_t protected_delegation(struct fsm *f, const struct inode *root, const str
 /* Is @in a regular file with exactly one name, counting those in the trash? */
 bool file_has_one_name(const struct inode *in);
 
-/* May @dir be the top of a protected tree? The errors are NOENT, BUSY, XDEV and LIMIT (common/wire/versioning.h). */
+/* May @dir be the top of a protected tree? The errors are NOENT, BUSY, XDEV and LIMIT (common/wire/messages/versioning.h). */
 int protected_tree_admit(struct fsm *f, const struct inode *dir);
 /* Call this after a change of `versioning` or `lock` of the directory @dir. */
 void protected_tree_changed(struct fsm *f, struct inode *dir);

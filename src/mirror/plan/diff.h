@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "common/wire/snapshot_diff.h"
+#include "common/wire/messages/snapshot_diff.h"
 #include "mirror/plan/skipped.h"
 
 struct diff_request {

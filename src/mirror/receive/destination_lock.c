@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Locks the snapshots that the receiver of a mirror takes on Tercet, and refuses a destination where that or a run cannot work. */
-#include "common/wire/retention.h"
+#include "common/wire/messages/retention.h"
 #include "control/snapshot_lock.h"
 #include "mirror/receive/destination.h"
 

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "common/host/program.h"
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "control/mount_request.h"
 #include "mirror/receive/destination.h"
 #include "namespace/acl.h"

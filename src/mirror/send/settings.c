@@ -3,8 +3,8 @@
 #include "mirror/send/settings.h"
 
 #include "common/base/text.h"
-#include "common/wire/retention.h"
-#include "common/wire/versioning.h"
+#include "common/wire/messages/retention.h"
+#include "common/wire/messages/versioning.h"
 #include "mirror/plan/diff.h"
 
 #define SETTINGS_BYTES_MAX (WIRE_BODY_MAX - 1024)

@@ -4,7 +4,7 @@
  * list it. Until then, its first chunk that is not intact stands for it in the repair, in the status and in `tercet damaged`.
  */
 #include "common/base/work.h"
-#include "common/wire/damage.h"
+#include "common/wire/messages/damage.h"
 #include "storage/background/peer_health.h"
 #include "storage/chunks/chunk_file_gaps.h"
 #include "storage/repair/ino_check.h"

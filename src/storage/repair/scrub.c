@@ -25,8 +25,8 @@
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/repair/scrub_int.h"
 #include "storage/stripes/fragment_repair.h"
-#include "common/wire/clock.h"
-#include "common/wire/damage.h"
+#include "common/wire/messages/clock.h"
+#include "common/wire/messages/damage.h"
 
 #define RATE_DEFAULT (32u << 20)
 #define INTERVAL_NS (7 * 24 * 3600 * NS_PER_S)

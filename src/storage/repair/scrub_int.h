@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "common/wire/losses.h"
+#include "common/wire/messages/losses.h"
 #include "storage/background/work_queue.h"
 #include "storage/server/server_int.h"
 

@@ -6,7 +6,7 @@
  * a second listing shows the same stripes.
  */
 #include "common/base/work.h"
-#include "common/wire/migration.h"
+#include "common/wire/messages/migration.h"
 #include "storage/background/peer_health.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/look.h"

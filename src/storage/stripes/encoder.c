@@ -9,7 +9,7 @@
 
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
-#include "common/wire/migration.h"
+#include "common/wire/messages/migration.h"
 #include "storage/repair/ino_check.h"
 #include "storage/stripes/promise.h"
 

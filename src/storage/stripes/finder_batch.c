@@ -5,7 +5,7 @@
  *   new ──► idling or later ──► ready or check ── a round leaves nothing to do ──► deleted
  *                                     └── repeated failures ──► stalled or repeat
  */
-#include "common/wire/migration.h"
+#include "common/wire/messages/migration.h"
 #include "storage/chunks/fragment_store.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/look.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Lists the spans of the files whose class the leader reports as changed (PROTOCOL 23.18). */
-#include "common/wire/class_notices.h"
+#include "common/wire/messages/class_notices.h"
 #include "storage/stripes/finder.h"
 
 #define CALL_NS NS_PER_S

@@ -3,7 +3,7 @@
 #include "storage/stripes/pressure.h"
 
 #include "common/store/space_marks.h"
-#include "common/wire/migration.h"
+#include "common/wire/messages/migration.h"
 #include "storage/chunks/chunk_fragments.h"
 #include "storage/server/server_space.h"
 #include "storage/stripes/finder.h"

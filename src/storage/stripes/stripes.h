@@ -2,7 +2,7 @@
 /* What the rest of a storage node sees of stripes (PROTOCOL 23.7). In a cluster without classes, nothing here has any work. */
 #pragma once
 
-#include "common/wire/losses.h"
+#include "common/wire/messages/losses.h"
 #include "storage/chunks/chunk_fragments.h"
 #include "storage/server/server_int.h"
 #include "storage/stripes/shifts.h"

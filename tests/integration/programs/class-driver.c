@@ -8,7 +8,7 @@
 
 #include "admin/query/leader.h"
 #include "admin/query/storage_query.h"
-#include "common/wire/class_admin.h"
+#include "common/wire/messages/class_admin.h"
 
 static json_t *nodes_json(const struct map *m, const uint64_t *stores, unsigned n)
 {

@@ -14,8 +14,8 @@
 
 #include "admin/query/ask.h"
 #include "common/auth/own_key.h"
-#include "common/wire/events.h"
-#include "common/wire/recovery.h"
+#include "common/wire/messages/events.h"
+#include "common/wire/messages/recovery.h"
 
 static struct fiber *self;
 static struct session_open_res session;

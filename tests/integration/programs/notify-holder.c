@@ -8,7 +8,7 @@
 
 #include "admin/query/ask.h"
 #include "common/auth/own_key.h"
-#include "common/wire/notify.h"
+#include "common/wire/messages/notify.h"
 
 int main(int argc, char **argv)
 {

@@ -4,7 +4,7 @@
 
 #include <sys/xattr.h>
 
-#include "common/wire/schedule.h"
+#include "common/wire/messages/schedule.h"
 #include "gateway/home.h"
 #include "gateway/s3/buckets/settings.h"
 #include "gateway/s3/objects/record_cache.h"

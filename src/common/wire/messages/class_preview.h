@@ -2,7 +2,7 @@
 /* Asks the leader what CLASS_ADD or CLASS_EDIT would do (PROTOCOL 23.4). It changes nothing, and needs no feature level. */
 #pragma once
 
-#include "common/wire/class_admin.h"
+#include "common/wire/messages/class_admin.h"
 
 /* A node that the layout could use. Its failure domains, as the planner sees them, are the index of their first node in the list. */
 #define CLASS_CANDIDATE(F, S, L) \

@@ -2,7 +2,7 @@
 /* The messages with which clients pass a directory from one owner to the next (PROTOCOL 22). They require LEVEL_BOUNDED. */
 #pragma once
 
-#include "common/wire/clients.h"
+#include "common/wire/messages/clients.h"
 
 #define OWNER_NAME_MAX 256u
 #define OWNER_NOTE_MAX 4608u  /* enough for a path and a prefix */

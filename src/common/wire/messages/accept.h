@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/wire/damage.h"
+#include "common/wire/messages/damage.h"
 
 /* This value of `held` in the reply to INO_CHECK says that the file has no write lease, and only awaits reconciliation (PROTOCOL 3.6 b). */
 enum { HELD_UNRECONCILED = 2 };

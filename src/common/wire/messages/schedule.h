@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "common/wire/snapshot_diff.h"
+#include "common/wire/messages/snapshot_diff.h"
 
 enum every { EVERY_HOUR, EVERY_DAY, EVERY_WEEK, EVERY_MONTH };
 

@@ -2,7 +2,7 @@
 /* How commands learn the state of stripes (PROTOCOL 23.12). They may have no layouts in their map, so a storage node asks the holders. */
 #pragma once
 
-#include "common/wire/damage.h"
+#include "common/wire/messages/damage.h"
 
 /* A fragment is SILENT if a holder that has not answered, or has a gap, may have it. CORRUPT includes placeholders. */
 enum fragment_health { FRAGMENT_IS_MISSING, FRAGMENT_IS_CORRUPT, FRAGMENT_IS_SILENT, FRAGMENT_IS_INTACT };
