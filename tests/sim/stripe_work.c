@@ -8,7 +8,7 @@
 #include "sim/nemesis_int.h"
 #include "sim/stripe_faults.h"
 #include "sim/stripe_oracle.h"
-#include "storage/stripes/reader.h"
+#include "storage/stripes/read/reader.h"
 
 enum { TICKS_PER_FAULT = 8 };
 

@@ -7,7 +7,7 @@
 #include "meta/class/class.h"
 #include "sim/stripes.h"
 #include "storage/chunks/chunk_salvage.h"
-#include "storage/stripes/finder.h"
+#include "storage/stripes/encode/finder.h"
 
 enum { LARGE = 200 };
 

@@ -8,7 +8,7 @@
 #include "meta/class/class.h"
 #include "meta/fsm/fsm.h"
 #include "sim/stripes.h"
-#include "storage/stripes/finder.h"
+#include "storage/stripes/encode/finder.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define SSD_BYTES (48 * MIB)

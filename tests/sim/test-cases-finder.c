@@ -6,7 +6,7 @@
 #include "common/wire/messages/class_notices.h"
 #include "sim/stripes.h"
 #include "storage/chunks/chunk_salvage.h"
-#include "storage/stripes/finder.h"
+#include "storage/stripes/encode/finder.h"
 
 enum { WEEK_S = 7 * 24 * 3600, LARGE = 80 /* blocks that are worth a stripe of 2+1 */, REPLICAS = 3, MANY = 10 * SPAN_PAGE_MAX };
 

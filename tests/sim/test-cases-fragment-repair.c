@@ -9,7 +9,7 @@
 #include "meta/class/class.h"
 #include "sim/sim_disk.h"
 #include "sim/stripes.h"
-#include "storage/stripes/fragment_repair.h"
+#include "storage/stripes/repair/fragment_repair.h"
 
 enum { ENCODER = 1, BLOCKS = 24, FILES = 8, SEVERAL_PAGES = 140, LONG_MS = 25000 };
 

@@ -8,7 +8,7 @@
 #include "sim/stripes.h"
 #include "storage/rescue/rescue.h"
 #include "storage/server/server_int.h"
-#include "storage/stripes/fragment_repair.h"
+#include "storage/stripes/repair/fragment_repair.h"
 
 enum { BLOCKS = 8, RETRIES_MS = 20000 };
 

@@ -8,7 +8,7 @@
 #include "meta/fsm/fsm.h"
 #include "sim/sim_disk.h"
 #include "sim/stripes.h"
-#include "storage/stripes/fragment_repair.h"
+#include "storage/stripes/repair/fragment_repair.h"
 #include "unit/seed-offset.h"
 
 enum { ENCODER = 1, ROWS = 20, BLOCKS_MAX = 128, LONG_MS = 25000 };

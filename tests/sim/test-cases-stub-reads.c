@@ -6,7 +6,7 @@
 #include "common/base/le.h"
 #include "sim/stripes.h"
 #include "storage/repair/look.h"
-#include "storage/stripes/reader.h"
+#include "storage/stripes/read/reader.h"
 
 enum { REPLICAS = 3, BLOCKS = 48, BLOCKS_MAX = 600, BATCH = ACTOR_READ_MAX / BLOCK_SIZE };
 

@@ -13,7 +13,7 @@
 #include "storage/chunks/chunk_fragments.h"
 #include "storage/chunks/chunk_impl.h"
 #include "storage/repair/look.h"
-#include "storage/stripes/fragment_repair.h"
+#include "storage/stripes/repair/fragment_repair.h"
 
 enum { HOLDER = 4, FIRST_LAYOUT = 2, INO = 10, FILE_NUMBER = 7, ROW_BYTES = 40 << 10, PLACEHOLDER_BYTES = 24 };
 

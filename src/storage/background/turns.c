@@ -2,7 +2,7 @@
 /* Implements turns.h. The kinds that compete with each other share a *lane*, in which they wait in the order of their arrival. */
 #include "storage/background/turns.h"
 
-#include "storage/stripes/pressure.h"
+#include "storage/stripes/encode/pressure.h"
 #include "storage/stripes/stripe_format.h"
 #include "storage/stripes/stripes.h"
 

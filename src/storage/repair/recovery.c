@@ -26,7 +26,7 @@
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/recovery_int.h"
 #include "storage/server/server_space.h"
-#include "storage/stripes/fragment_repair.h"
+#include "storage/stripes/repair/fragment_repair.h"
 
 #define TICK_NS (50 * NS_PER_MS)
 #define RETRY_NS (500 * NS_PER_MS)

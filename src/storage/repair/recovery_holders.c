@@ -9,7 +9,7 @@
 #include "common/wire/groups.h"
 #include "common/wire/map_work.h"
 #include "storage/repair/recovery_int.h"
-#include "storage/stripes/fragment_repair.h"
+#include "storage/stripes/repair/fragment_repair.h"
 
 #define CENSUS_PAUSE_NS (500 * NS_PER_MS)
 #define CENSUS_PAUSE_FACTOR 10 /* The pause is also this many times as long as the census, which takes a seek for each group. */

@@ -24,7 +24,7 @@
 #include "storage/repair/ino_check.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/repair/scrub_int.h"
-#include "storage/stripes/fragment_repair.h"
+#include "storage/stripes/repair/fragment_repair.h"
 #include "common/wire/messages/clock.h"
 #include "common/wire/messages/damage.h"
 

@@ -2,7 +2,7 @@
 /* The requests that a storage node serves, each with its handler and with the precondition that must hold before the handler runs. */
 #include "common/base/test_rules.h"
 #include "storage/server/server_int.h"
-#include "storage/stripes/reader.h"
+#include "storage/stripes/read/reader.h"
 #include "storage/stripes/stripes.h"
 
 /* clang-format off */

@@ -19,8 +19,8 @@
 #include "storage/chunks/chunk_file_gaps.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/repair/look.h"
-#include "storage/stripes/pressure.h"
-#include "storage/stripes/reader.h"
+#include "storage/stripes/encode/pressure.h"
+#include "storage/stripes/read/reader.h"
 
 #define MANIFEST_FILE_GAPS_MAX 128u /* The receiver writes them all in one step. */
 #define MANIFEST_MAX 4096

@@ -13,7 +13,7 @@
 
 #include "common/store/space_marks.h"
 #include "common/wire/narrowed_sets.h"
-#include "storage/stripes/pressure.h"
+#include "storage/stripes/encode/pressure.h"
 
 #define WAITING_NS (2 * NS_PER_S)   /* A refused write counts as waiting for this long, within which its client repeats it. */
 #define RETURNING_NS (2 * NS_PER_S) /* Former replicas get this long to make way for it first. */

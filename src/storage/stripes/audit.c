@@ -11,7 +11,7 @@
 #include "storage/repair/ino_check.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/holders.h"
-#include "storage/stripes/reader.h"
+#include "storage/stripes/read/reader.h"
 
 #define PAGE_NS NS_PER_S
 

@@ -7,7 +7,7 @@
 #include "storage/background/turns.h"
 #include "storage/chunks/span_list.h"
 #include "storage/stripes/holders.h"
-#include "storage/stripes/reader.h"
+#include "storage/stripes/read/reader.h"
 
 #define SERVING_MAX 64
 

@@ -5,8 +5,8 @@
 #include "common/base/work.h"
 #include "storage/background/peer_health.h"
 #include "storage/repair/look.h"
-#include "storage/stripes/encoder.h"
-#include "storage/stripes/reader_int.h"
+#include "storage/stripes/encode/encoder.h"
+#include "storage/stripes/read/reader_int.h"
 
 /* ---- other stripes ---- */
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The lifetime of a node's work on stripes, and the waits that its parts share. */
-#include "storage/stripes/fragment_repair.h"
 #include "storage/stripes/holders.h"
-#include "storage/stripes/reader.h"
+#include "storage/stripes/read/reader.h"
+#include "storage/stripes/repair/fragment_repair.h"
 
 #define BACK_OFF_TRIES 8
 

@@ -5,7 +5,7 @@
 #include "common/wire/messages/losses.h"
 #include "storage/chunks/chunk_fragments.h"
 #include "storage/server/server_int.h"
-#include "storage/stripes/shifts.h"
+#include "storage/stripes/encode/shifts.h"
 
 struct stripes {
     struct env_queue queue;         /* for coding */

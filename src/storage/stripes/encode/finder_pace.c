@@ -3,7 +3,7 @@
  * Keeps migration out of the 99th percentile of clients' small writes (PROTOCOL 23.13). The repair pacer watches only their mean, and its
  * lowest rate still delays most of them. Unlike a rebuild, migration can afford to wait.
  */
-#include "storage/stripes/finder.h"
+#include "storage/stripes/encode/finder.h"
 
 #define SMALL_WRITE_BYTES (128U << 10)
 #define ACTIVE_NS NS_PER_S           /* A client that wrote so recently will write again. */

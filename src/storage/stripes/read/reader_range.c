@@ -3,7 +3,7 @@
 #include "common/base/block_checksum.h"
 #include "common/base/work.h"
 #include "storage/background/peer_health.h"
-#include "storage/stripes/reader_int.h"
+#include "storage/stripes/read/reader_int.h"
 
 enum { INLINE_BLOCKS = 16 }; /* For more than this, a worker thread is worth its cost. */
 

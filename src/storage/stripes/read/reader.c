@@ -3,7 +3,7 @@
 #include "common/base/work.h"
 #include "storage/background/peer_health.h"
 #include "storage/repair/look.h"
-#include "storage/stripes/reader_int.h"
+#include "storage/stripes/read/reader_int.h"
 
 /* ---- memory ---- */
 

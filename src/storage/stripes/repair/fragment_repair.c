@@ -6,7 +6,7 @@
  * complete makes a new holder ready, and not being so gives a member of C1 a gap. Each entry names the epoch for which it is true, so the
  * record is saved in the background: an outdated or lost one can only cause a needless gap.
  */
-#include "storage/stripes/fragment_repair.h"
+#include "storage/stripes/repair/fragment_repair.h"
 
 #include "common/base/le.h"
 #include "common/base/log.h"

@@ -8,7 +8,7 @@
 #include "common/base/work.h"
 #include "storage/background/turns.h"
 #include "storage/server/server_space.h"
-#include "storage/stripes/fragment_repair.h"
+#include "storage/stripes/repair/fragment_repair.h"
 
 /* These results do not end the pass, unlike an error. A repair finds a stripe lost only if all members have answered. */
 enum { STRIPE_WAITS = 1, STRIPE_LOST };

@@ -3,7 +3,7 @@
  * Schedules the node's work on its list of spans (PROTOCOL 23.13). The main fiber, which exists only while the map has layouts, sorts new
  * entries. It starts a fiber for each walk and each batch of rounds, so that slow rounds delay neither the tallies nor other queues.
  */
-#include "storage/stripes/finder.h"
+#include "storage/stripes/encode/finder.h"
 
 #include "common/wire/groups.h"
 #include "storage/chunks/fragment_store.h"

@@ -9,7 +9,7 @@
 #pragma once
 
 #include "storage/stripes/holders.h"
-#include "storage/stripes/reader.h"
+#include "storage/stripes/read/reader.h"
 
 #define READ_CALL_NS (10 * NS_PER_S)
 #define READER_SLOW_NS (300 * NS_PER_MS)

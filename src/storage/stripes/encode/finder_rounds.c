@@ -8,7 +8,7 @@
 #include "common/base/work.h"
 #include "storage/background/peer_health.h"
 #include "storage/repair/look.h"
-#include "storage/stripes/finder.h"
+#include "storage/stripes/encode/finder.h"
 #include "storage/stripes/stripe_format.h"
 
 #define QUEUED_MAX (REQUESTS_MAX / 4) /* The rest is left to clients. */

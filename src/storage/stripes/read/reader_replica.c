@@ -13,7 +13,7 @@
 #include "storage/background/peer_health.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/look.h"
-#include "storage/stripes/reader_int.h"
+#include "storage/stripes/read/reader_int.h"
 
 /* Clients ask again 20 ms after an error, but take a node for silent after a second. */
 #define HOLD_AGAIN_NS (500 * NS_PER_MS)

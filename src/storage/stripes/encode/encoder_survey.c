@@ -4,7 +4,7 @@
 #include "common/base/work.h"
 #include "storage/background/peer_health.h"
 #include "storage/repair/look.h"
-#include "storage/stripes/encoder.h"
+#include "storage/stripes/encode/encoder.h"
 
 /* Returns the table's entry for @id, which is valid until the next one is added. Without @add, that may be NULL. */
 static struct span_version *version_of(struct span_round *r, const struct block_version *id, bool add)

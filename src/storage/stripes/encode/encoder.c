@@ -5,13 +5,13 @@
  *
  * The choice of homes only affects efficiency. Safety rests on seal.c and is_surplus(), which check the evidence for each block again.
  */
-#include "storage/stripes/encoder.h"
+#include "storage/stripes/encode/encoder.h"
 
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
 #include "common/wire/messages/migration.h"
 #include "storage/repair/ino_check.h"
-#include "storage/stripes/promise.h"
+#include "storage/stripes/repair/promise.h"
 
 /* Accounts for a pass over @n versions, and lets the loop run if the budget is used up. */
 static void passed(const struct span_round *r, uint32_t n)

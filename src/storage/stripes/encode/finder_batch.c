@@ -9,7 +9,7 @@
 #include "storage/chunks/fragment_store.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/look.h"
-#include "storage/stripes/finder.h"
+#include "storage/stripes/encode/finder.h"
 #include "storage/stripes/stripe_format.h"
 
 #define ASKS_MAX 32         /* at once; many replicas ask for the same spans, and every encoder should have some */

@@ -13,7 +13,7 @@
 #include "storage/background/turns.h"
 #include "storage/background/work_queue.h"
 #include "storage/repair/look.h"
-#include "storage/stripes/promise.h"
+#include "storage/stripes/repair/promise.h"
 
 static const struct backoff_rule retry_rule = {.first_ms = 500, .max_ms = 16000}; /* A drain may be waiting. */
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements promise.h. */
-#include "storage/stripes/promise.h"
+#include "storage/stripes/repair/promise.h"
 
 #include "common/base/test_rules.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Lists the spans of the files whose class the leader reports as changed (PROTOCOL 23.18). */
 #include "common/wire/messages/class_notices.h"
-#include "storage/stripes/finder.h"
+#include "storage/stripes/encode/finder.h"
 
 #define CALL_NS NS_PER_S
 #define JITTER_NS NS_PER_S /* The offset to the leader's time changes a little with each heartbeat. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements shifts.h. */
-#include "storage/stripes/shifts.h"
+#include "storage/stripes/encode/shifts.h"
 
 #include "common/base/block_checksum.h"
 #include "common/wire/classes.h"

@@ -5,7 +5,7 @@
 #include "storage/background/peer_health.h"
 #include "storage/chunks/chunk_seal.h"
 #include "storage/repair/look.h"
-#include "storage/stripes/encoder.h"
+#include "storage/stripes/encode/encoder.h"
 
 #define CALL_NS (15 * NS_PER_S)
 #define SEALING_MAX 256

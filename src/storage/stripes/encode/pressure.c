@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements pressure.h from the tallies of the work list. */
-#include "storage/stripes/pressure.h"
+#include "storage/stripes/encode/pressure.h"
 
 #include "common/store/space_marks.h"
 #include "common/wire/messages/migration.h"
 #include "storage/chunks/chunk_fragments.h"
 #include "storage/server/server_space.h"
-#include "storage/stripes/finder.h"
+#include "storage/stripes/encode/finder.h"
 #include "storage/stripes/stripe_format.h"
 
 #define URGENT_PERCENT 70

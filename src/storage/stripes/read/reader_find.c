@@ -6,7 +6,7 @@
 #include "common/base/block_checksum.h"
 #include "common/base/work.h"
 #include "storage/background/peer_health.h"
-#include "storage/stripes/reader_int.h"
+#include "storage/stripes/read/reader_int.h"
 
 /* Some stripes of a span. It does not change once it is in the cache. */
 struct known_span {

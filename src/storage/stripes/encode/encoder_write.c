@@ -6,8 +6,8 @@
 #include "common/base/work.h"
 #include "storage/background/turns.h"
 #include "storage/repair/look.h"
-#include "storage/stripes/encoder.h"
-#include "storage/stripes/promise.h"
+#include "storage/stripes/encode/encoder.h"
+#include "storage/stripes/repair/promise.h"
 
 #define FRAGMENT_BLOCKS_MIN ((128U << 10) / BLOCK_SIZE)
 
