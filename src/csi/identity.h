@@ -2,7 +2,7 @@
 /* The CSI identity service, which every instance of the driver provides. */
 #pragma once
 
-#include "csi/call.h"
+#include "csi/server/call.h"
 
 extern const struct service identity_service;
 

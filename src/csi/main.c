@@ -13,7 +13,7 @@
 #include "csi/node.h"
 #include "csi/ownership.h"
 #include "csi/root.h"
-#include "csi/server.h"
+#include "csi/server/server.h"
 #include "csi/static.h"
 
 #define DEFAULT_NAME "csi.tercet"

@@ -2,7 +2,7 @@
 /* The services that run on each node of Kubernetes. */
 #pragma once
 
-#include "csi/call.h"
+#include "csi/server/call.h"
 
 extern const struct service node_service;
 /* The kubelet's plugin registration, which has a socket of its own. */

@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "csi/call.h"
+#include "csi/server/call.h"
 
 /* An empty message takes two bytes to encode and about a hundred once decoded, so the size of a request does not bound its memory. */
 #define REQUEST_FIELDS_MAX 4096

@@ -2,7 +2,7 @@
 /* Opens the directory of --root, below which all volumes lie. Without this check, an unmounted root would pass for an empty one. */
 #pragma once
 
-#include "csi/call.h"
+#include "csi/server/call.h"
 
 #define ROOT_FENCED "the Tercet mount is read-only because it was evicted or has lost a lock"
 

@@ -7,7 +7,7 @@
 
 #include "common/wire/schema.h"
 #include "csi/ids.h"
-#include "csi/job.h"
+#include "csi/server/job.h"
 #include "csi/message.h"
 #include "csi/ownership.h"
 #include "csi/node.h"

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "csi/call.h"
+#include "csi/server/call.h"
 
 struct volume {
     const char *id;

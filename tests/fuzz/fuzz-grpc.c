@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "common/base/text.h"
-#include "csi/call_internal.h"
 #include "csi/request.h"
+#include "csi/server/call_internal.h"
 #include "fuzz/fuzz.h"
 
 #define PREFACE "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"

@@ -2,7 +2,7 @@
 /* Interprets the arguments that several of the controller's calls share. Nothing here touches the filesystem. */
 #pragma once
 
-#include "csi/call.h"
+#include "csi/server/call.h"
 
 /* The parameters of a StorageClass. */
 struct parameters {

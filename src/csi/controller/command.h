@@ -5,7 +5,7 @@
 #include "common/config/failure.h"
 #include <jansson.h>
 
-#include "csi/call.h"
+#include "csi/server/call.h"
 
 /* Returns 0, or -1 after failing the call with the command's error message. `tercet` needs --json to tell @out why. That may be NULL. */
 int command_run(struct call *call, const char *const argv[], enum failure *out);

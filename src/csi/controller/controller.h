@@ -2,6 +2,6 @@
 /* The CSI controller service, which creates, expands and deletes volumes and snapshots. */
 #pragma once
 
-#include "csi/call.h"
+#include "csi/server/call.h"
 
 extern const struct service controller_service;

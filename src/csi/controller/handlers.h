@@ -4,7 +4,7 @@
 
 #include <time.h>
 
-#include "csi/call.h"
+#include "csi/server/call.h"
 
 int controller_create_volume(struct call *call, const void *request);
 int controller_delete_volume(struct call *call, const void *request);

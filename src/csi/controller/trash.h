@@ -2,7 +2,7 @@
 /* Limits and measures the trash of volumes, which no quota covers. The functions return 0, or -1 after failing the call. */
 #pragma once
 
-#include "csi/call.h"
+#include "csi/server/call.h"
 
 struct trash_amount {
     uint64_t bytes, files;

@@ -18,7 +18,7 @@
  */
 #pragma once
 
-#include "csi/call.h"
+#include "csi/server/call.h"
 
 #define RECORD_SIZE "user.tercet.csi.size"       /* in bytes, as a decimal number */
 #define RECORD_REQUEST "user.tercet.csi.request" /* the source and the parameters, as text that is only compared */

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "csi/identity.h"
-#include "csi/server.h"
+#include "csi/server/server.h"
 
 static void note(const char *event, const char *name)
 {

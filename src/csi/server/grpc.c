@@ -7,7 +7,7 @@
  *
  * The limits are shared by all connections. None of them refuses a small call on a new connection, which is how a probe arrives.
  */
-#include "csi/grpc.h"
+#include "csi/server/grpc.h"
 
 #include <errno.h>
 #include <nghttp2/nghttp2.h>

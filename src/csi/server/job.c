@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements job.h. */
-#include "csi/job.h"
+#include "csi/server/job.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "csi/call.h"
+#include "csi/server/call.h"
 
 /* The limit on the length of a status message, before it is encoded. */
 #define GRPC_STATUS_MAX 1024

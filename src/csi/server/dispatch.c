@@ -11,7 +11,7 @@
  *
  * An interrupted or refused call gets UNAVAILABLE, because Kubernetes takes most other codes to mean that the call had no effect.
  */
-#include "csi/dispatch.h"
+#include "csi/server/dispatch.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -26,8 +26,8 @@
 
 #include "common/base/log.h"
 #include "common/base/text.h"
-#include "csi/call_internal.h"
 #include "csi/request.h"
+#include "csi/server/call_internal.h"
 
 #define SERVICES_MAX 4
 #define NEVER UINT64_MAX

@@ -3,7 +3,7 @@
  * Sockets, connections and signals. When it stops, the server refuses new calls and gives the running ones a moment to finish. It keeps
  * its sockets until then, so that a second driver, which would not know of its locks, cannot start in the meantime.
  */
-#include "csi/server.h"
+#include "csi/server/server.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
-#include "csi/dispatch.h"
+#include "csi/server/dispatch.h"
 
 #define LISTENERS_MAX 2
 /* The kubelet opens a connection for each call. This exceeds the number of calls that can run or wait, so one can always be evicted. */

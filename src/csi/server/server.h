@@ -2,7 +2,7 @@
 /* The event loop of tercet-csi, which serves gRPC on Unix sockets. It never accesses a Tercet mount, so an outage cannot block it. */
 #pragma once
 
-#include "csi/call.h"
+#include "csi/server/call.h"
 
 /*
  * Creates a socket that only the driver's user can connect to, and replaces a stale one. @path and @services, which ends with NULL, are

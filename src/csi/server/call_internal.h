@@ -2,7 +2,7 @@
 /* The answer to a call. The handler's process shares this memory with the server, which reads it once that process has ended. */
 #pragma once
 
-#include "csi/grpc.h"
+#include "csi/server/grpc.h"
 
 struct call {
     bool answered;

@@ -2,7 +2,7 @@
 /* Runs the part of a node's call that may wait for the servers in a child process with a deadline. */
 #pragma once
 
-#include "csi/call.h"
+#include "csi/server/call.h"
 #include "csi/target.h"
 
 struct job {

@@ -2,7 +2,7 @@
 /* Runs calls and background jobs in child processes, and keeps their locks, their deadlines and the queue of those that have to wait. */
 #pragma once
 
-#include "csi/grpc.h"
+#include "csi/server/grpc.h"
 
 /* Each method has children of its own, so that calls which block during an outage cannot hold up a different kind of call. */
 #define METHOD_CHILDREN_MAX 8

@@ -8,7 +8,7 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
-#include "csi/call_internal.h"
+#include "csi/server/call_internal.h"
 
 struct driver driver;
 
