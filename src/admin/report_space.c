@@ -5,7 +5,7 @@
  * the other replicas would not fit.
  *
  * Each problem comes with a suggested action, such as which disks to add to which hosts or how much to delete. The simulator follows these
- * sentences literally (tests/sim/life_main.c), so each of the alternatives in a suggestion must be enough by itself.
+ * sentences literally (tests/sim/programs/life_main.c), so each of the alternatives in a suggestion must be enough by itself.
  */
 #include <inttypes.h>
 

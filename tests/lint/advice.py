@@ -41,8 +41,8 @@ def cured_in(source: str) -> set[str]:
 def collect() -> Codes:
     rows = read(PAGE).partition(SECTION)[2].partition('\n## ')[0]
     return Codes(defined=set(re.findall(r'\bP\(PROBLEM_\w+, "(\w+)"', read(HEADER))) - NO_ADVICE,
-                 simulated=simulated_in(read('tests/sim/test-cases-advice*.c'), 'FOLLOW')
-                 | simulated_in(read('tests/sim/life_troubles.c'), 'CODE'),
+                 simulated=simulated_in(read('tests/sim/cases/test-cases-advice*.c'), 'FOLLOW')
+                 | simulated_in(read('tests/sim/programs/life_troubles.c'), 'CODE'),
                  on_daemons=cured_in(read('tests/integration/**/test-*.py')),
                  listed=set(re.findall(r'`(\w+)`', ' '.join(re.findall(r'^\|([^|]*)', rows, flags=re.MULTILINE)))))
 

@@ -5,7 +5,7 @@
  */
 #include "sim/actor.h"
 #include "client/owner.h"
-#include "sim/excuses.h"
+#include "sim/checks/excuses.h"
 #include "sim/kernel.h"
 
 #include <stdio.h>

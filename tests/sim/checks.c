@@ -15,8 +15,8 @@
 #include "meta/fsm/fsm.h"
 #include "meta/fsm/standing_check.h"
 #include "sim/check_fence.h"
-#include "sim/check_issued.h"
 #include "sim/check_raft.h"
+#include "sim/checks/check_issued.h"
 #include "sim/coverage.h"
 #include "sim/keyring.h"
 

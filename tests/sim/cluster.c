@@ -15,8 +15,8 @@
 #include "common/store/space_reserve.h"
 #include "common/base/log.h"
 #include "sim/actor.h"
-#include "sim/excuses.h"
-#include "sim/hardware.h"
+#include "sim/checks/excuses.h"
+#include "sim/faults/hardware.h"
 #include "sim/keyring.h"
 #include "sim/nemesis.h"
 

@@ -16,7 +16,7 @@
 #include "common/auth/rights.h"
 #include "common/wire/map.h"
 #include "meta/fsm/fsm.h"
-#include "sim/guests.h"
+#include "sim/workloads/guests.h"
 
 enum { GUESTS_MAX = 10, TICK_MS = 50, SHARE_NONCE = 0x5ba9e };
 

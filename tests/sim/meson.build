@@ -1,17 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 # The simulated world. tests_inc is the include root of "sim/...".
 tests_inc = include_directories('..')
+fs = import('fs')
 sim_lib = static_library('tc_sim', files('sim_disk.c', 'sim_env.c', 'sim_link.c', 'sim_net.c'),
   include_directories: tests_inc, dependencies: [common_dep])
 sim_dep = declare_dependency(link_with: sim_lib, include_directories: tests_inc, dependencies: [common_dep])
 
 # The whole cluster: needs every library.
-cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster.c', 'command_line.c', 'damage.c', 'guests.c', 'keyring.c', 'lockers.c',
-  'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'nemesis_mounts.c',
-  'changes.c', 'excuses.c', 'nemesis_evict.c',
-  'hardware.c', 'holdings.c', 'nemesis_classes.c', 'nemesis_machine.c',
-  'nemesis_sync.c', 'kernel.c', 'nemesis_host.c', 'nemesis_move.c', 'nemesis_replicas.c', 'operator.c', 'registers.c', 'restore.c',
-  'rules.c', 'workload_scans.c', 'workload_snapshots.c', 'workload_trash.c', 'workload_walks.c', 'turns.c', 'workload.c')
+cluster_sources = files('actor.c', 'checks/check_backups.c', 'checks/check_client.c', 'cluster.c', 'command_line.c', 'damage.c', 'workloads/guests.c', 'keyring.c', 'lockers.c',
+  'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'faults/nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'faults/nemesis_mounts.c',
+  'checks/changes.c', 'checks/excuses.c', 'faults/nemesis_evict.c',
+  'faults/hardware.c', 'checks/holdings.c', 'faults/nemesis_classes.c', 'faults/nemesis_machine.c',
+  'faults/nemesis_sync.c', 'kernel.c', 'faults/nemesis_host.c', 'nemesis_move.c', 'faults/nemesis_replicas.c', 'operator.c', 'registers.c', 'restore.c',
+  'rules.c', 'workloads/workload_scans.c', 'workloads/workload_snapshots.c', 'workloads/workload_trash.c', 'workloads/workload_walks.c', 'turns.c', 'workload.c')
 cluster_lib = static_library('tc_cluster', cluster_sources, include_directories: tests_inc,
   dependencies: [sim_dep])
 
@@ -23,76 +24,79 @@ if not sanitized # It tests the workloads against a fake filesystem; `sim` runs 
 endif
 
 # The oracles, which judge whether Tercet's own actions destroy data.
-oracle_lib = static_library('oracle', 'oracle.c', 'oracle_probe.c', 'oracle_retention.c', 'kv_faults.c', 'fragment_probe.c',
-  'stripe_faults.c', 'stub_oracle.c', 'stripe_oracle.c', 'stripe_tidy.c', include_directories: tests_inc, dependencies: [sim_dep])
+oracle_lib = static_library('oracle', 'checks/oracle.c', 'checks/oracle_probe.c', 'checks/oracle_retention.c', 'faults/kv_faults.c', 'checks/fragment_probe.c',
+  'faults/stripe_faults.c', 'checks/stub_oracle.c', 'checks/stripe_oracle.c', 'checks/stripe_tidy.c', include_directories: tests_inc, dependencies: [sim_dep])
 
-sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_digests.c', 'check_fence.c', 'check_issued.c', 'check_raft.c', 'coverage.c',
-  'check_losses.c', 'check_sessions.c', 'restore_work.c', 'stripe_archive.c', 'stripe_work.c', 'workload_outages.c', 'workload_quota.c',
-  'census.c', 'class_follower.c', 'class_moves.c', 'protection.c', 'protection_status.c', 'replica_work.c',
+sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'checks/check_digests.c', 'check_fence.c', 'checks/check_issued.c', 'check_raft.c', 'coverage.c',
+  'checks/check_losses.c', 'checks/check_sessions.c', 'workloads/restore_work.c', 'workloads/stripe_archive.c', 'workloads/stripe_work.c', 'workloads/workload_outages.c', 'workloads/workload_quota.c',
+  'checks/census.c', 'checks/class_follower.c', 'workloads/class_moves.c', 'checks/protection.c', 'checks/protection_status.c', 'workloads/replica_work.c',
   link_with: [oracle_lib, cluster_lib], include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
 
-scene_lib = static_library('scene', 'scene.c', 'everyday.c', 'stripes.c', 'stripes_calls.c', link_with: oracle_lib,
+scene_lib = static_library('scene', 'scene.c', 'cases/everyday.c', 'cases/stripes.c', 'cases/stripes_calls.c', link_with: oracle_lib,
   include_directories: tests_inc, dependencies: [check_dep, sim_dep])
 
 # Scripted cases, by theme.
-foreach cases : ['test-cases-classes',
-  'test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay', 'test-cases-slow-links',
-  'test-cases-replicas',
-  'test-cases-narrow', 'test-cases-lock-turns', 'test-cases-lease-turns', 'test-cases-events', 'test-cases-missing-disks',
-  'test-cases-gaps', 'test-cases-stripes', 'test-cases-jobs', 'test-cases-encoder', 'test-cases-stub-reads',
-  'test-cases-seal',
-  'test-cases-lost', 'test-cases-prefetch', 'test-cases-direct-reads',
-  'test-cases-statistics', 'test-cases-reads', 'test-cases-expect', 'test-cases-large-directories', 'test-cases-creates',
-  'test-cases-saves', 'test-cases-class-restore', 'test-cases-fragment-store',
-  'test-cases-failover', 'test-cases-mirror', 'test-cases-liveness', 'test-cases-guard', 'test-cases-addresses', 'test-cases-follow',
-  'test-cases-truncate', 'test-cases-writeback', 'test-cases-dentries', 'test-cases-snapshots', 'test-cases-clones', 'test-cases',
-  'test-cases-former-holders', 'test-cases-resend', 'test-cases-blocked-recall',
-  'test-cases-caching', 'test-cases-clocks', 'test-cases-expiry', 'test-cases-write-once',
-  'test-cases-finder', 'test-cases-late-grants',
-  'test-cases-class-sharing',
-  'test-cases-class-space',
-  'test-cases-data', 'test-cases-detection', 'test-cases-disks', 'test-cases-session-end',
-  'test-cases-faults', 'test-cases-full', 'test-cases-takeover', 'test-cases-keys', 'test-cases-locks', 'test-cases-quota',
-  'test-cases-retire', 'test-cases-streams', 'test-cases-bulk-changes',
-  'test-cases-replace', 'test-cases-restore', 'test-cases-rot', 'test-cases-rules', 'test-cases-suspend', 'test-cases-space',
-  'test-cases-retention', 'test-cases-owners', 'test-cases-block-counts',
-  'test-cases-survivor', 'test-cases-batched-lookup', 'test-cases-fencing', 'test-cases-direct-writes', 'test-cases-trash']
+foreach source : ['cases/test-cases-classes',
+  'cases/test-cases-backup', 'cases/test-cases-shipping', 'cases/test-cases-near', 'cases/test-cases-relay', 'cases/test-cases-slow-links',
+  'cases/test-cases-replicas',
+  'cases/test-cases-narrow', 'cases/test-cases-lock-turns', 'cases/test-cases-lease-turns', 'cases/test-cases-events', 'cases/test-cases-missing-disks',
+  'cases/test-cases-gaps', 'cases/test-cases-stripes', 'cases/test-cases-jobs', 'cases/test-cases-encoder', 'cases/test-cases-stub-reads',
+  'cases/test-cases-seal',
+  'cases/test-cases-lost', 'cases/test-cases-prefetch', 'cases/test-cases-direct-reads',
+  'cases/test-cases-statistics', 'cases/test-cases-reads', 'cases/test-cases-expect', 'cases/test-cases-large-directories', 'cases/test-cases-creates',
+  'cases/test-cases-saves', 'cases/test-cases-class-restore', 'cases/test-cases-fragment-store',
+  'cases/test-cases-failover', 'cases/test-cases-mirror', 'cases/test-cases-liveness', 'cases/test-cases-guard', 'cases/test-cases-addresses', 'cases/test-cases-follow',
+  'cases/test-cases-truncate', 'cases/test-cases-writeback', 'cases/test-cases-dentries', 'cases/test-cases-snapshots', 'cases/test-cases-clones', 'test-cases',
+  'cases/test-cases-former-holders', 'cases/test-cases-resend', 'cases/test-cases-blocked-recall',
+  'test-cases-caching', 'cases/test-cases-clocks', 'cases/test-cases-expiry', 'cases/test-cases-write-once',
+  'cases/test-cases-finder', 'cases/test-cases-late-grants',
+  'cases/test-cases-class-sharing',
+  'cases/test-cases-class-space',
+  'test-cases-data', 'cases/test-cases-detection', 'test-cases-disks', 'cases/test-cases-session-end',
+  'test-cases-faults', 'cases/test-cases-full', 'cases/test-cases-takeover', 'cases/test-cases-keys', 'test-cases-locks', 'cases/test-cases-quota',
+  'cases/test-cases-retire', 'cases/test-cases-streams', 'cases/test-cases-bulk-changes',
+  'cases/test-cases-replace', 'cases/test-cases-restore', 'cases/test-cases-rot', 'test-cases-rules', 'cases/test-cases-suspend', 'cases/test-cases-space',
+  'cases/test-cases-retention', 'cases/test-cases-owners', 'cases/test-cases-block-counts',
+  'cases/test-cases-survivor', 'cases/test-cases-batched-lookup', 'cases/test-cases-fencing', 'cases/test-cases-direct-writes', 'cases/test-cases-trash']
+  cases = fs.name(source)
   test(cases,
-    executable(cases, cases + '.c', link_with: [scene_lib, cluster_lib], include_directories: tests_inc, override_options: cold_code,
+    executable(cases, source + '.c', link_with: [scene_lib, cluster_lib], include_directories: tests_inc, override_options: cold_code,
       dependencies: [check_dep, sim_dep, meta_dep, storage_dep, client_dep]),
     protocol: 'tap', suite: 'sim', timeout: 300, # a crash in the simulated world loses a node's memory
     env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent', 'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 endforeach
 
 # Scripted cases for the path layer.
-pathfs_scene_lib = static_library('pathfs_scene', 'pathfs_scene.c', c_args: '-DSWEEP_STRIDE=' + (sanitized ? '5' : '1'),
+pathfs_scene_lib = static_library('pathfs_scene', 'cases/pathfs_scene.c', c_args: '-DSWEEP_STRIDE=' + (sanitized ? '5' : '1'),
   include_directories: tests_inc, dependencies: [check_dep, sim_dep])
-foreach cases, layer : {'test-cases-lifecycle': gateway_dep, 'test-cases-pathfs': pathfs_dep, 'test-cases-resolve': pathfs_dep}
+foreach source, layer : {'cases/test-cases-lifecycle': gateway_dep, 'cases/test-cases-pathfs': pathfs_dep, 'cases/test-cases-resolve': pathfs_dep}
+  cases = fs.name(source)
   test(cases,
-    executable(cases, cases + '.c', link_with: [pathfs_scene_lib, scene_lib, cluster_lib], include_directories: tests_inc,
+    executable(cases, source + '.c', link_with: [pathfs_scene_lib, scene_lib, cluster_lib], include_directories: tests_inc,
       override_options: cold_code, dependencies: [check_dep, sim_dep, meta_dep, storage_dep, layer]),
     protocol: 'tap', suite: 'sim', timeout: 300,
     env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent', 'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 endforeach
 
 # Scripted cases that use src/admin.
-foreach cases : ['test-cases-admin',
-  'test-cases-audit', 'test-cases-rows', 'test-cases-fragment-repair', 'test-cases-holder-status', 'test-cases-promises',
-  'test-cases-rescue', 'test-cases-sites', 'test-cases-file-gaps']
+foreach source : ['cases/test-cases-admin',
+  'cases/test-cases-audit', 'cases/test-cases-rows', 'cases/test-cases-fragment-repair', 'cases/test-cases-holder-status', 'cases/test-cases-promises',
+  'cases/test-cases-rescue', 'cases/test-cases-sites', 'cases/test-cases-file-gaps']
+  cases = fs.name(source)
   test(cases,
-    executable(cases, cases + '.c', link_with: [scene_lib, cluster_lib], include_directories: tests_inc,
+    executable(cases, source + '.c', link_with: [scene_lib, cluster_lib], include_directories: tests_inc,
       override_options: cold_code, dependencies: [check_dep, sim_dep, meta_dep, storage_dep, client_dep, admin_dep]),
     protocol: 'tap', suite: 'sim', timeout: 300,
     env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent', 'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 endforeach
 
 # Scripted cases that follow the advice of `tercet status`.
-advice_lib = static_library('advice', 'advice.c', include_directories: tests_inc, dependencies: [check_dep, sim_dep])
+advice_lib = static_library('advice', 'cases/advice.c', include_directories: tests_inc, dependencies: [check_dep, sim_dep])
 foreach subject : ['classes', 'files', 'holders', 'losses', 'nodes', 'servers', 'space']
   cases = 'test-cases-advice-' + subject
   test(cases,
-    executable(cases, cases + '.c', link_with: [advice_lib, scene_lib, cluster_lib], include_directories: tests_inc,
+    executable(cases, 'cases' / cases + '.c', link_with: [advice_lib, scene_lib, cluster_lib], include_directories: tests_inc,
       override_options: cold_code, dependencies: [check_dep, sim_dep, meta_dep, storage_dep, client_dep, admin_dep]),
     protocol: 'tap', suite: 'sim', timeout: 300,
     env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent', 'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
@@ -103,37 +107,37 @@ fewer = sanitized ? ['--runs=1'] : []
 fewer_varied = sanitized ? ['--runs=2'] : []
 
 # Uploads: the gateway's handlers, without HTTP.
-sim_gateway = executable('sim-gateway', 'gateway_main.c', 'gateway_edits.c', 'fake_http.c', 'seed_runner.c', link_with: cluster_lib,
+sim_gateway = executable('sim-gateway', 'programs/gateway_main.c', 'programs/gateway_edits.c', 'programs/fake_http.c', 'programs/seed_runner.c', link_with: cluster_lib,
   include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, client_dep, gateway_dep])
 test('sim gateway', sim_gateway, args: ['--runs=5', '--time=4'] + fewer, suite: 'sim', timeout: 300,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
-sim_gateway_names = executable('sim-gateway-names', 'gateway_names.c', 'fake_http.c', 'seed_runner.c', link_with: cluster_lib,
+sim_gateway_names = executable('sim-gateway-names', 'programs/gateway_names.c', 'programs/fake_http.c', 'programs/seed_runner.c', link_with: cluster_lib,
   include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, client_dep, gateway_dep])
 test('sim gateway names', sim_gateway_names, args: ['--runs=6', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
 # Versioned directories. The wrapper checks their invariants after every log entry.
-sim_versions = executable('sim-versions', 'versions_main.c', 'seed_runner.c', link_with: cluster_lib, link_args: '-Wl,--wrap=fsm_apply',
+sim_versions = executable('sim-versions', 'programs/versions_main.c', 'programs/seed_runner.c', link_with: cluster_lib, link_args: '-Wl,--wrap=fsm_apply',
   include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, pathfs_dep])
 test('sim versions', sim_versions, args: ['--runs=7', '--time=6'] + fewer_varied, suite: 'sim', timeout: 300,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
 # Volumes that move between their owners.
-sim_owners = executable('sim-owners', 'owners_main.c', 'check_losses.c', 'check_sessions.c', 'seed_runner.c', link_with: cluster_lib,
+sim_owners = executable('sim-owners', 'programs/owners_main.c', 'checks/check_losses.c', 'checks/check_sessions.c', 'programs/seed_runner.c', link_with: cluster_lib,
   include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
 test('sim owners', sim_owners, args: ['--runs=5', '--time=15'] + fewer_varied, suite: 'sim', timeout: 300,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
 # What status and ok-to-stop promise. Twenty seeds combine each layout with each group of faults.
-sim_verdict = executable('sim-verdict', 'verdict_main.c', 'seed_runner.c', link_with: cluster_lib, include_directories: tests_inc,
+sim_verdict = executable('sim-verdict', 'programs/verdict_main.c', 'programs/seed_runner.c', link_with: cluster_lib, include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
 test('sim verdict', sim_verdict, args: ['--runs=20', '--time=5'] + fewer_varied, suite: 'sim', timeout: 600,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
 # A cluster fills up and has mishaps, and the advice of status must make it healthy again.
-sim_life = executable('sim-life', 'life_commands.c', 'life_hosts.c', 'life_main.c', 'life_operator.c', 'life_outages.c', 'life_space.c',
-  'life_status.c', 'life_troubles.c', 'life_user.c', 'seed_runner.c', link_with: cluster_lib,
+sim_life = executable('sim-life', 'programs/life_commands.c', 'programs/life_hosts.c', 'programs/life_main.c', 'programs/life_operator.c', 'programs/life_outages.c', 'programs/life_space.c',
+  'programs/life_status.c', 'programs/life_troubles.c', 'programs/life_user.c', 'programs/seed_runner.c', link_with: cluster_lib,
   include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
 test('sim life', sim_life, args: ['--runs=2'] + fewer, suite: 'sim', timeout: 600, env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 if not sanitized
@@ -142,7 +146,7 @@ if not sanitized
 endif
 
 # The oracle for replicas, under combined faults.
-sim_custody = executable('sim-custody', 'custody_main.c', 'custody_faults.c', 'custody_work.c', link_with: [oracle_lib, cluster_lib],
+sim_custody = executable('sim-custody', 'programs/custody_main.c', 'programs/custody_faults.c', 'programs/custody_work.c', link_with: [oracle_lib, cluster_lib],
   include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
 test('sim custody', sim_custody, args: sanitized ? ['--runs=3'] : ['--runs=60', '--require-coverage'], suite: 'sim', timeout: 600,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})

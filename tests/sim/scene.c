@@ -9,7 +9,7 @@
 
 #include "common/base/test_rules.h"
 #include "common/wire/schema.h"
-#include "sim/check_client.h"
+#include "sim/checks/check_client.h"
 
 static uint64_t late(void *arg, struct sim_node *from, struct sim_node *to, struct buf *head)
 {

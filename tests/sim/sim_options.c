@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "sim/command_line.h"
-#include "sim/hardware.h"
+#include "sim/faults/hardware.h"
 #include "sim/kernel.h"
 #include "sim/nemesis.h"
 #include "sim/workload.h"

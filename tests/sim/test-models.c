@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "sim/checks/holdings.h"
 #include "sim/fake.h"
-#include "sim/holdings.h"
 #include "sim/nemesis.h"
 #include "sim/workload.h"
 #include "unit/seed-offset.h"

@@ -16,7 +16,7 @@
  */
 #pragma once
 
-#include "sim/excuses.h"
+#include "sim/checks/excuses.h"
 
 enum work { WORK_SHARED = 1, WORK_TURNS = 2, WORK_NAMES = 4, WORK_FIGHT = 8, WORK_USUAL = 15, WORK_LOCKS = 16, WORK_ALL = 31,
             WORK_SCANS = 32, WORK_WALKS = 64, WORK_OUTAGES = 128, WORK_QUOTA = 256 /* These have actors of their own. */ };

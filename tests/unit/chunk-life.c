@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <xxhash.h>
 
-#include "sim/digest_audit.h"
+#include "sim/checks/digest_audit.h"
 
 struct chunk_key key_of(uint32_t c)
 {

@@ -182,7 +182,7 @@ test('test-fsm-retention',
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-fsm-class-notices',
-  executable('test-fsm-class-notices', 'test-fsm-class-notices.c', '../sim/class_follower.c', link_with: [fsm_world_lib],
+  executable('test-fsm-class-notices', 'test-fsm-class-notices.c', '../sim/checks/class_follower.c', link_with: [fsm_world_lib],
     include_directories: tests_inc, dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-fsm-class-sharing',
@@ -256,7 +256,7 @@ test('test-storage-server',
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-storage-salvage',
-  executable('test-storage-salvage', 'test-storage-salvage.c', '../sim/kv_faults.c', link_with: [storage_world_lib],
+  executable('test-storage-salvage', 'test-storage-salvage.c', '../sim/faults/kv_faults.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-storage-holders',

@@ -11,7 +11,7 @@
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "seed-offset.h"
-#include "sim/lost_data.h"
+#include "sim/cases/lost_data.h"
 #include "storage/chunks/chunk_purge.h"
 #include "unit/chunk-life.h"
 

@@ -15,7 +15,7 @@
 #include "common/env/vfs_tree.h"
 #include "common/wire/map.h"
 #include "seed-offset.h"
-#include "sim/digest_audit.h"
+#include "sim/checks/digest_audit.h"
 #include "storage/chunks/chunk_find.h"
 #include "unit/lone-store.h"
 

@@ -8,7 +8,7 @@
 #include "common/env/vfs_tree.h"
 #include "common/store/kv_mem.h"
 #include "seed-offset.h"
-#include "sim/lost_data.h"
+#include "sim/cases/lost_data.h"
 #include "storage/chunks/chunk_purge.h"
 #include "storage/chunks/chunk_salvage.h"
 #include "storage/chunks/span_list.h"

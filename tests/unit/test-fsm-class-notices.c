@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "meta/versions/versions.h"
-#include "sim/class_follower.h"
+#include "sim/checks/class_follower.h"
 #include "sim/sim_rng.h"
 #include "unit/class-world.h"
 

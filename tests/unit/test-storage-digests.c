@@ -7,7 +7,7 @@
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/wire/messages/digests.h"
-#include "sim/digest_audit.h"
+#include "sim/checks/digest_audit.h"
 #include "storage-world.h"
 
 #define ALL ((int[]){1, 2, 3, 0})

@@ -2,7 +2,7 @@
 /* What storage nodes do with a block that no replica has intact (PROTOCOL 4.9 and 4.13). */
 #include "common/base/log.h"
 #include "common/store/kv_mem.h"
-#include "sim/lost_data.h"
+#include "sim/cases/lost_data.h"
 #include "storage-world.h"
 #include "storage/chunks/chunk_impl.h"
 #include "storage/repair/recovery_int.h"

@@ -9,7 +9,7 @@
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
 #include "common/store/kv_mem.h"
-#include "sim/lost_data.h"
+#include "sim/cases/lost_data.h"
 #include "storage-world.h"
 #include "storage/repair/recovery_int.h"
 

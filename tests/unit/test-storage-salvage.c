@@ -4,7 +4,7 @@
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
 #include "common/store/kv_mem.h"
-#include "sim/kv_faults.h"
+#include "sim/faults/kv_faults.h"
 #include "storage-world.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/chunks/chunk_impl.h"

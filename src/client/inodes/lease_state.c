@@ -2,7 +2,7 @@
 /*
  * The tables of the transitions that an inode's lease may make (lease_state.h). Each row names a state and the states that may follow it.
  * The conditions that relate one machine to another are checked as a state is entered. Those that hold only between two events are
- * checked by the simulator (tests/sim/check_client.c).
+ * checked by the simulator (tests/sim/checks/check_client.c).
  */
 #include "client/inodes/inodes.h"
 

@@ -3,7 +3,7 @@
 """Tests relayed writes (PROTOCOL 4.11) on real daemons, with the client and each storage node on its own host.
 
 A busy machine makes receipts late, and the client then sends some data twice. Byte counts are therefore taken from the best of several
-attempts. tests/sim/test-cases-relay.c checks how long failures stall a writer.
+attempts. tests/sim/cases/test-cases-relay.c checks how long failures stall a writer.
 """
 import json
 import os
