@@ -17,7 +17,7 @@
 #include "seed-offset.h"
 #include "sim/checks/digest_audit.h"
 #include "storage/chunks/chunk_find.h"
-#include "unit/lone-store.h"
+#include "unit/storage/lone-store.h"
 
 #define CHUNKS 6
 #define OPS_MAX 8

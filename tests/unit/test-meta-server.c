@@ -10,7 +10,7 @@
 
 #include "common/base/log.h"
 #include "common/wire/map.h"
-#include "unit/row-count.h"
+#include "unit/fsm/row-count.h"
 
 /* A file is made, found, written, read about. */
 START_TEST(thin_path)

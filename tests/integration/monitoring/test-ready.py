@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests `tercet ready` against real daemons: before formatting, right after a daemon has died or lost its data, and without a quorum.
 
-tests/unit/test-tolerance.c covers the faults that the leader reports."""
+tests/unit/admin/test-tolerance.c covers the faults that the leader reports."""
 import concurrent.futures, json, os, shutil, signal
 
 import suite
