@@ -64,6 +64,9 @@ math_dep = cc.find_library('m')
 # Optimizing instrumented code is slow, so sanitizer builds leave it out for code in which tests spend little time.
 sanitized = get_option('b_sanitize') not in ['none', '']
 cold_code = sanitized ? ['optimization=0'] : []
+if sanitized
+  add_project_arguments('-DTC_CHECK_INVARIANTS', language: 'c')
+endif
 
 src_inc = include_directories('src')
 

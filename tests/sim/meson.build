@@ -7,7 +7,8 @@ sim_lib = static_library('tc_sim', files('sim_disk.c', 'sim_env.c', 'sim_link.c'
 sim_dep = declare_dependency(link_with: sim_lib, include_directories: tests_inc, dependencies: [common_dep])
 
 # The whole cluster: needs every library.
-cluster_sources = files('actor.c', 'checks/check_backups.c', 'checks/check_client.c', 'cluster.c', 'command_line.c', 'damage.c', 'workloads/guests.c', 'keyring.c', 'lockers.c',
+cluster_sources = files('actor.c', 'checks/check_backups.c', 'checks/check_client.c', 'checks/check_leader.c',
+  'cluster.c', 'command_line.c', 'damage.c', 'workloads/guests.c', 'keyring.c', 'lockers.c',
   'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'faults/nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'faults/nemesis_mounts.c',
   'checks/changes.c', 'checks/excuses.c', 'faults/nemesis_evict.c',
   'faults/hardware.c', 'checks/holdings.c', 'faults/nemesis_classes.c', 'faults/nemesis_machine.c',

@@ -45,6 +45,7 @@ static void forget_oldest(struct tc_client *c)
     struct recent_write *r = c->recent.unconfirmed;
 
     DL_DELETE(c->recent.unconfirmed, r);
+    ASSERT(c->recent.n_unconfirmed > 0);
     c->recent.n_unconfirmed--;
     forget(c, r);
 }

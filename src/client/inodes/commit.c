@@ -208,6 +208,7 @@ static void commit_done(struct rpc *r, int status, const void *res)
     struct commit_batch *b = r->arg;
     const struct commit_res *cr = res;
 
+    ASSERT(c->commits.inflight > 0);
     c->commits.inflight--;
     for (unsigned k = 0; k < b->n; k++) {
         const struct commit_result *one = NULL;

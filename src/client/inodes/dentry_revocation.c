@@ -55,6 +55,7 @@ static void given_free(struct given_name *g)
     // NOLINTNEXTLINE(clang-analyzer-unix.Malloc,clang-analyzer-core.NullDereference): it does not follow uthash
     HASH_DEL(g->dir->dentries.given, g);
     DL_DELETE(c->outside.given, g);
+    ASSERT(c->outside.n_given > 0);
     c->outside.n_given--;
     free(g);
 }

@@ -35,6 +35,7 @@ void fetch_unref(struct tc_client *c, struct fetch *f)
     if (--f->refs > 0)
         return;
     ASSERT(!f->running);
+    ASSERT(c->ra_bytes >= data_bytes(f));
     c->ra_bytes -= data_bytes(f);
     if (f->checked)
         fetch_unref(c, f->checked);

@@ -217,6 +217,7 @@ static void flight_done(struct qwrite *w, int status)
         i->write_error = status;
     else if (i->recall.list || i->ask)
         c->link.recall_landed++;
+    ASSERT(c->flight_bytes >= bytes && c->dirty_bytes >= bytes);
     c->flight_bytes -= bytes;
     c->dirty_bytes -= bytes;
     if (status == 0 && x) {
@@ -294,7 +295,9 @@ static void flight_all_done(struct qwrite *w, bool all)
         i->x->all_acked = false; /* of an epoch before a truncate, too: the file is as clean as all its blocks */
     DL_DELETE(i->tails, f);
     i->n_tails--;
+    ASSERT(c->n_flights > 0);
     c->n_flights--;
+    ASSERT(c->tail_bytes >= bytes);
     c->tail_bytes -= bytes;
     dirty_room_freed(c, bytes);
     flight_free(f);

@@ -50,6 +50,7 @@ void inode_free(struct tc_client *c, struct inode *i)
     free(i->dir);
     free(i->attr.horizons.items);
     free(i->attr.bases.items);
+    ASSERT(c->extras_bytes >= i->attr.extras.n);
     c->extras_bytes -= i->attr.extras.n;
     free((void *)i->attr.extras.p);
     if (c->walk.next == i)

@@ -49,6 +49,7 @@ static uint64_t cost_of(const struct known *k)
 
 static void versions_free(struct tc_client *c, struct known *k)
 {
+    ASSERT(c->known.bytes >= cost_of(k));
     c->known.bytes -= cost_of(k);
     free(TAKE(k->runs));
     free(TAKE(k->sums));
@@ -61,6 +62,7 @@ static void known_free(struct tc_client *c, struct known *k)
     HASH_DEL(k->ino->known, k);
     DL_DELETE(c->known.lru, k);
     versions_free(c, k);
+    ASSERT(c->known.bytes >= cost_of(k));
     c->known.bytes -= cost_of(k);
     free(k);
 }
@@ -185,6 +187,7 @@ void known_learn(struct tc_client *c, struct inode *i, uint32_t index, uint32_t 
     forget(c, k);
     if (!blocks)
         return;
+    ASSERT(c->known.bytes >= cost_of(k));
     c->known.bytes -= cost_of(k);
     compress(k, blocks, count);
     c->known.bytes += cost_of(k);

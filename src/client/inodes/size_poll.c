@@ -73,6 +73,7 @@ static void raise_next(struct tc_client *c)
 
 void kernel_size_raised(struct tc_client *c)
 {
+    ASSERT(c->follow.raising > 0);
     c->follow.raising--;
     raise_next(c);
 }

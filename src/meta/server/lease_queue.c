@@ -328,6 +328,7 @@ static void recall_unlink(struct lease_session *s, struct lease_recall *c)
 
     ASSERT(x);
     DL_DELETE(s->recalls, c);
+    ASSERT(s->n_recalls > 0 && c->session == s);
     s->n_recalls--;
     send_queue_remove(c);
     if (!c->of_x)

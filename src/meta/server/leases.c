@@ -248,6 +248,7 @@ static void ref_drop(struct leases *l, struct lease_ref *r)
         sharer_remove(l, r == i->refs ? r->next : r);
     DL_DELETE(i->refs, r);
     DL_DELETE2(r->session->refs, r, sprev, snext);
+    ASSERT(r->session->n_refs > 0 && l->n_refs >= r->session->n_refs);
     r->session->n_refs--;
     l->n_refs--;
     free(r);

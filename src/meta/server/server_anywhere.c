@@ -63,6 +63,7 @@ bool anywhere_begin(struct meta_server *s, const struct request *q)
 static void anywhere_free(struct anywhere *a)
 {
     DL_DELETE(a->s->anywhere, a);
+    ASSERT(a->s->n_anywhere > 0);
     a->s->n_anywhere--;
     buf_unref(a->head);
     free(a);

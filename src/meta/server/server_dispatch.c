@@ -101,6 +101,7 @@ void server_held_release(struct meta_server *s, bool drop)
             return;
         }
         DL_DELETE(s->held, h);
+        ASSERT(s->held_bytes >= h->head->len);
         s->n_held--;
         s->held_bytes -= h->head->len;
         step_part(STEP_TASK, "held requests");

@@ -90,6 +90,7 @@ void session_asserted(struct meta_server *s, struct meta_session *x)
     if (!x->old)
         return;
     x->old = false;
+    ASSERT(s->lead->unasserted > 0);
     s->lead->unasserted--;
     if (!s->lead->unasserted) {
         s->lead->settled = true;
@@ -101,6 +102,7 @@ void session_asserted(struct meta_server *s, struct meta_session *x)
 static void session_retire(struct lead *l, struct meta_session *x, const struct work_budget *budget)
 {
     HASH_DEL(l->sessions, x);
+    ASSERT(l->n_expiring >= x->expiring);
     l->n_expiring -= x->expiring;
     lease_session_retire(l->leases, &x->lease, budget);
     free(TAKE(x->stats));

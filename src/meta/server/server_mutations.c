@@ -70,6 +70,7 @@ void op_free(struct meta_op *op)
     if (op->hh.tbl)
         HASH_DELETE(hh, l->by_seq, op);
     DL_DELETE(l->ops, op);
+    ASSERT(l->n_ops > 0);
     l->n_ops--;
     buf_unref(op->frame);
     wire_arena_fini(&op->arena);

@@ -102,11 +102,11 @@ static bool recover(unsigned step, enum ending how)
     sim_net_set_late(c->s, count_step, &p);
     actor_new(&c->clients[READER], read_end, &p.s);
     until = sim_now(c->s) + 30 * NS_PER_S;
-    while (!p.victim && !(p.s.ended && is_recovered(&p.s)) && sim_now(c->s) < until)
+    while (!p.victim && !(p.s.ended && is_recovered(&p.s)) && !c->failed && sim_now(c->s) < until)
         (void)sim_step(c->s);
     if (p.victim)
         end_term(&p, how);
-    while (!is_recovered(&p.s) && sim_now(c->s) < until)
+    while (!is_recovered(&p.s) && !c->failed && sim_now(c->s) < until)
         scene_run(&p.s, 200);
     ck_assert_msg(is_recovered(&p.s) && !c->failed, "step %u: %s", step, c->why);
     cluster_free(c);

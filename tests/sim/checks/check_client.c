@@ -1,23 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Checks the internal state of simulated clients after each event: the invariants of their inodes, the transitions of lease recalls, and
- * that the takeover state agrees with the working copy in memory. Nothing here may modify a client.
+ * Checks the internal state of simulated clients after each event: the invariants of their inodes, totals and requests, the transitions of
+ * lease recalls, and that the takeover state agrees with the working copy in memory. Nothing here may modify a client.
  */
 #include "sim/checks/check_client.h"
 
+#include "client/inodes/fetch.h"
 #include "client/ops/ops.h"
 #include "client/takeover/takeover_internal.h"
 #include "client/takeover/session_resume_internal.h"
 #include "client/writeback/writeback.h"
+#include "common/base/invariant.h"
 #include "common/host/takeover_memory.h"
-
-/* Each check returns the text of the first condition that does not hold, or NULL. */
-#define REQUIRE(condition)     \
-    do {                       \
-        if (!(condition))      \
-            return #condition; \
-    } while (0)
-#define IMPLIES(a, b) (!(a) || (b))
+#include "sim/checks/check_leader.h"
 
 /* `tercet mount --upgrade` hands this record from one release to another. */
 static_assert(offsetof(struct lease_record, gterm) == 24 && offsetof(struct lease_record, size) == 48 &&
@@ -215,6 +210,66 @@ static const char *session_mismatch(const struct link *l)
 
 /* ---- the client ----------------------------------------------------------------------------------- */
 
+static const char *link_violation(const struct link *l)
+{
+    unsigned in_flight = 0, slots = 0;
+
+    for (const struct rpc *r = l->inflight; r; r = r->next) {
+        REQUIRE(r->link == l && !r->queued && (r->id & 0xffff) < l->n_slots && l->slots[r->id & 0xffff] == r);
+        REQUIRE(IMPLIES(r->mutation && r->seq && r->session == l->session, r->seq < l->next_seq));
+        in_flight++;
+    }
+    for (unsigned n = 0; n < l->n_slots; n++)
+        slots += l->slots[n] != NULL;
+    REQUIRE(in_flight == l->n_inflight && slots == in_flight);
+    for (const struct rpc *r = l->rpc_queue; r; r = r->next)
+        REQUIRE(r->link == l && r->queued);
+    REQUIRE(l->watermark <= l->next_seq && l->next_seq - l->watermark <= MUTATION_WINDOW);
+    REQUIRE(l->leader < MAX(l->n_members, 1U));
+    return NULL;
+}
+
+/* These decide when writers wait and what is evicted, so an error in one would stall the client or exhaust its memory. */
+static const char *totals_violation(const struct tc_client *c)
+{
+    uint64_t dirty_data = 0, clean = 0, extras = 0, kept = 0;
+    unsigned dirs = 0, flights = 0, dirty = 0, mappable = 0, paged_mappable = 0, mapped = 0;
+
+    for (const struct inode *i = c->inodes; i; i = i->hh.next) {
+        dirs += i->dir != NULL;
+        flights += i->n_flights + i->n_tails;
+        dirty += i->dirty_prev != NULL;
+        dirty_data += i->dirty_data;
+        extras += i->attr.extras.n;
+        mapped += i->mapped;
+        mappable += i->outside.mappable;
+        paged_mappable += i->outside.paged ? i->outside.mappable : 0;
+        for (unsigned n = 0; n < i->n_ext; n++) {
+            REQUIRE(i->ext[n]->ino == i);
+            clean += !i->ext[n]->dirty && i->ext[n]->buf ? i->ext[n]->count : 0;
+        }
+    }
+    REQUIRE(HASH_COUNT(c->inodes) == c->n_inodes && dirs == c->n_dirs && extras == c->extras_bytes && mapped == c->mapped);
+    REQUIRE(flights == c->n_flights && paged_mappable == c->outside.paged_mappable);
+    REQUIRE(dirty_data * BLOCK_SIZE + c->flight_bytes == c->dirty_bytes);
+    REQUIRE(clean * BLOCK_SIZE == c->clean_bytes);
+    REQUIRE(IMPLIES(!flights, !c->flight_bytes && !c->tail_bytes));
+    for (const struct fetch *f = c->ra.all; f; f = f->all_next) {
+        REQUIRE(f->stream && f->refs > f->running);
+        kept += f->q.versions_only ? 0 : f->q.count;
+    }
+    REQUIRE(kept * BLOCK_SIZE <= c->ra_bytes && !c->known.lru == !c->known.bytes);
+    REQUIRE(!c->outside.given == !c->outside.n_given && !c->recent.unconfirmed == !c->recent.n_unconfirmed);
+    for (const struct inode *i = c->dirty_list; i; i = i->dirty_next)
+        REQUIRE(dirty-- > 0);
+    for (const struct tc_file *f = c->outside.mappable; f; f = f->mappable_next)
+        REQUIRE(mappable-- > 0);
+    REQUIRE(dirty == 0 && mappable == 0);
+    for (const struct inode *i = c->x_list; i; i = i->x_next)
+        REQUIRE(i->x);
+    return NULL;
+}
+
 static const char *client_violation(const struct tc_client *c, bool sweep, uint64_t *ret_ino)
 {
     unsigned inodes = 0, leases = 0, held_back = 0, evicting = 0;
@@ -235,6 +290,10 @@ static const char *client_violation(const struct tc_client *c, bool sweep, uint6
         evicting += i->recall.evicting;
     }
     REQUIRE(IMPLIES(all, inodes == c->n_inodes && leases == c->n_x && held_back == c->link.n_doubts && evicting == c->evict.running));
+    if (sweep)
+        REQUIRE_ALL_OF(link_violation(&c->link));
+    if (sweep && all)
+        REQUIRE_ALL_OF(totals_violation(c));
     return session_mismatch(&c->link);
 }
 
@@ -244,6 +303,8 @@ static void after_event(void *arg, struct sim_node *node)
 
     if (c->after_event)
         c->after_event(c, node);
+    if (sim_events(c->s) % SWEEP_EVERY == 0)
+        check_leaders(c, node);
     if (c->acted)
         node = TAKE(c->acted)->node;
     for (struct client *cl = c->clients; cl < c->clients + c->opt.n_client && !c->failed; cl++) {

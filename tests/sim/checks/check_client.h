@@ -8,7 +8,7 @@
 
 #include "sim/cluster.h"
 
-/* From now on a violation fails the run. One cluster is watched at a time. */
+/* From now on a violation fails the run, also one of a leader (check_leader.h). One cluster is watched at a time. */
 void check_clients(struct cluster *c);
 /* Fails the run if the caller of the living client @cl still has a reference to an inode, or an open file. */
 void check_client_holds_nothing(struct client *cl);
