@@ -278,6 +278,9 @@ void attr_to_stat(const struct attr *a, struct stat *st);
 double mount_timeout(const struct tc_mount *m, uint64_t until); /* seconds left of a right to cache */
 void mount_entry(struct tc_mount *m, const struct tc_entry *e, struct fuse_entry_param *ret_ep);
 
+/* invariants.c: see common/base/invariant.h */
+const char *mount_violation(const struct tc_mount *m);
+
 /* slow_requests.c */
 void slow_begin(struct fop *op);
 void slow_end(const struct fop *op);
@@ -399,4 +402,5 @@ void io_end(struct fop *op);   /* its answer was written */
 void attr_begin(struct fop *op);
 void attr_end(struct fop *op);
 bool attr_wait(struct fop *op, void (*answer)(struct fop *op));
+const char *invalidations_violation(const struct tc_mount *m);
 void invalidate_free(struct tc_mount *m);

@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "client/mapped_stores.h"
+#include "common/base/invariant.h"
 #include "common/base/log.h"
 #include "fuse/pages/bulk_reply.h"
 #include "fuse/pages/last_page.h"
@@ -200,6 +201,7 @@ static void inval_check(struct inval *v)
 
 static void piece_end(struct inval_piece *p)
 {
+    ASSERT(!p->counted && !env_timer_armed(&p->again_timer));
     env_timer_cancel(p->m->env, &p->look_timer);
     if (p->range.end)
         page_removal_ended(p->m, &p->removal, p->ino);
@@ -287,6 +289,7 @@ static void pieces_start(struct tc_mount *m)
 /* It has ended, or has been superseded and may hang. The caller then calls pieces_start(). */
 static void piece_uncount(struct inval_piece *p)
 {
+    ASSERT(p->m->pieces_running >= p->counted);
     p->m->pieces_running -= p->counted;
     p->counted = false;
 }
@@ -482,6 +485,7 @@ void io_writeback_dequeued(struct tc_mount *m, uint64_t ino)
 {
     struct fuse_inode_io *io = io_get(m, ino);
 
+    ASSERT(io->queued > 0);
     if (--io->queued > 0)
         return;
     for (struct inval *v = io->invals; v; v = v->next) {
@@ -526,6 +530,7 @@ void io_begin(struct fop *op)
     struct fuse_inode_io *io = io_get(op->m, op->ino);
     struct inval *v;
 
+    ASSERT(op->kind == FOP_READ || op->kind == FOP_WRITE);
     DL_APPEND2(io->ops, op, io_prev, io_next);
     read_order_began(io, op);
     if (!may_block_pages(op))
@@ -547,6 +552,7 @@ void attr_begin(struct fop *op)
 {
     struct fuse_inode_io *io = io_get(op->m, op->ino);
 
+    ASSERT(op->kind == FOP_GETATTR);
     op->seq = ++io->attr_seq;
     DL_APPEND2(io->attrs, op, io_prev, io_next);
 }
@@ -601,6 +607,29 @@ void io_end(struct fop *op)
     read_order_ended(io, op);
     io->busy = false;
     io_put(io);
+}
+
+const char *invalidations_violation(const struct tc_mount *m)
+{
+    unsigned counted = 0, owned = 0;
+
+    for (const struct inval_piece *p = m->pieces; p; p = p->all_next) {
+        REQUIRE(p->m == m && p->range.start <= p->range.end && IMPLIES(p->counted, p->inval && !p->may_hang));
+        counted += p->counted;
+        owned += p->inval != NULL;
+    }
+    REQUIRE(counted == m->pieces_running && counted <= PIECES_RUNNING_MAX);
+    REQUIRE(IMPLIES(m->pieces_waiting, counted == PIECES_RUNNING_MAX));
+    for (const struct fuse_inode_io *io = m->io; io; io = io->hh.next) {
+        for (const struct inval *v = io->invals; v; v = v->next) {
+            /* A recall waits for each invalidation, so something must be going to end it. */
+            REQUIRE(v->io == io && (v->pieces || v->end_task.queued || env_timer_armed(&v->end_timer) || (v->end_timer.fn && io->queued)));
+            for (const struct inval_piece *p = v->pieces; p; p = p->next)
+                REQUIRE(p->inval == v && p->ino == io->ino && owned-- > 0);
+        }
+    }
+    REQUIRE(owned == 0);
+    return NULL;
 }
 
 void invalidate_free(struct tc_mount *m)

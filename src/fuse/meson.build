@@ -2,6 +2,7 @@
 fuse_sources = files(
   'accounting.c',
   'caller/access.c',
+  'invariants.c',
   'server_probe.c',
   'bucket_versions.c', 'pages/bulk_reply.c',
   'caller/caller.c',

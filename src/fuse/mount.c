@@ -16,6 +16,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "common/base/invariant.h"
 #include "common/base/log.h"
 #include "common/host/takeover_memory.h"
 #include "fuse/accounting.h"
@@ -324,6 +325,7 @@ static void on_readable(void *arg, short revents TC_UNUSED)
 {
     struct tc_mount *m = arg;
 
+    ASSERT_INVARIANTS(mount_violation(m));
     if (m->root && m->early) /* Those go first. */
         return;
     for (int i = 0; i < FUSE_REQUESTS_PER_TURN; i++) {

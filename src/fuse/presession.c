@@ -135,6 +135,7 @@ static void dequeue(struct tc_mount *m, struct pending_request *t)
 {
     struct fop *op = TAKE(t->placeholder);
 
+    ASSERT(t->acknowledged || m->n_early > 0);
     DL_DELETE(m->early, t);
     if (t->acknowledged)
         io_writeback_dequeued(m, request_inode(m, t->q));

@@ -3,6 +3,7 @@
 #include "fuse/pages/pinned_pages.h"
 
 #include "client/mapped_stores.h"
+#include "common/base/invariant.h"
 #include "fuse/caller/proc.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/pages/direct_reply.h"
@@ -175,6 +176,7 @@ void page_removal_ended(struct tc_mount *m, struct page_removal *r, uint64_t ino
     if (!f)
         return;
     if (TAKE(r->file)) {
+        ASSERT(f->removals > 0 && m->pinned->removals >= f->removals);
         f->removals--;
         m->pinned->removals--;
     }
@@ -394,4 +396,18 @@ void pinned_pages_free(struct tc_mount *m)
         free(f);
     }
     free(TAKE(m->pinned));
+}
+
+const char *pinned_violation(const struct tc_mount *m)
+{
+    const struct pinned_pages *s = m->pinned;
+    unsigned removals = 0, resizes = 0;
+
+    for (const struct pinned_file *f = s ? s->files : NULL; f; f = f->hh.next) {
+        REQUIRE(f->m == m && f->removed <= s->serial && f->resized <= s->serial);
+        removals += f->removals;
+        resizes += f->resizing;
+    }
+    REQUIRE(!s || (removals == s->removals && resizes == s->resizes));
+    return NULL;
 }

@@ -58,3 +58,4 @@ void pinned_thread_checked(struct tc_mount *m, int tid);
 void pinned_expect_retry(struct tc_mount *m, uint64_t ino);
 
 void pinned_pages_free(struct tc_mount *m);
+const char *pinned_violation(const struct tc_mount *m); /* see common/base/invariant.h */

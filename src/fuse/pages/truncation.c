@@ -74,6 +74,7 @@ static void truncation_forget(void *arg)
 
 void truncation_end(struct truncation *t)
 {
+    ASSERT(!env_timer_armed(&t->poll));
     if (t->late)
         invalidate_inode(t->m, t->record.ino, t->record.size, UINT64_MAX, truncation_forget, t);
     else

@@ -9,6 +9,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "common/base/invariant.h"
 #include "common/host/takeover_memory.h"
 #include "fuse/accounting.h"
 #include "fuse/pages/bulk_reply.h"
@@ -212,6 +213,7 @@ static void leave(struct tc_mount *m, struct pending_request *t)
     while (*at != t)
         at = &(*at)->chain;
     *at = t->chain;
+    ASSERT(m->n_transfers >= request_is_transfer(t->q));
     m->n_transfers -= request_is_transfer(t->q);
     if (m->client && request_is_truncation(t->q))
         pinned_resize_answered(m, request_inode(m, t->q), t->tid);
@@ -312,6 +314,22 @@ void requests_restore(struct tc_mount *m, int fd, void (*again)(struct tc_mount 
     for (void **r = list; *r; r++)
         restore(m, *r, again);
     free(list);
+}
+
+const char *requests_violation(const struct tc_mount *m)
+{
+    unsigned transfers = 0;
+
+    for (unsigned i = 0; i < ARRAY_SIZE(m->taken); i++) {
+        for (const struct pending_request *t = m->taken[i]; t; t = t->chain) {
+            REQUIRE(bucket_of(m, t->unique) == &m->taken[i] && t->id && t->q != m->incoming && t->q->unique == t->unique);
+            /* Without its record, a request would hang after a crash of this process. */
+            REQUIRE(takeover_mem_has_kind(t->q, RECORD_REQUEST | RECORD_ANSWER | RECORD_REDO));
+            transfers += request_is_transfer(t->q);
+        }
+    }
+    REQUIRE(transfers == m->n_transfers);
+    return NULL;
 }
 
 void requests_free(struct tc_mount *m)

@@ -68,4 +68,5 @@ void request_reply(struct tc_mount *m, uint64_t unique, int err, const void *bod
 void request_answered(struct tc_mount *m, uint64_t unique);
 /* Resends the recorded replies of the previous daemon, and calls @again for each of its unanswered requests, in order. */
 void requests_restore(struct tc_mount *m, int fd, void (*again)(struct tc_mount *m, struct pending_request *t));
+const char *requests_violation(const struct tc_mount *m); /* see common/base/invariant.h */
 void requests_free(struct tc_mount *m); /* The records remain for the next daemon. */
