@@ -17,6 +17,7 @@
  * A full comparison retries until it succeeds, and lists a group if it must. The quick comparisons in between do neither, so they cost
  * no more than the recent changes that they find, and leave everything else to a full one, which then comes early for that group.
  */
+#include "common/base/invariant.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
@@ -382,11 +383,27 @@ double recovery_speed(const struct storage_server *s)
     return s->recovery->speed.per_s;
 }
 
+static const char *groups_violation(const struct recovery *r)
+{
+    uint64_t wanted = 0, running = 0;
+
+    for (uint32_t i = 0; i < r->n_pgs; i++) {
+        const struct pg_state *p = &r->pgs[i];
+
+        REQUIRE(work_queue_has(&p->place) == (p->want != WORK_NONE && p->want != WORK_DIGEST && !p->running));
+        wanted += p->want != WORK_NONE;
+        running += p->running;
+    }
+    REQUIRE(wanted == r->n_want && running == r->n_running);
+    return NULL;
+}
+
 static void tick(struct env_timer *t)
 {
     struct recovery *r = container_of(t, struct recovery, timer);
     struct storage_server *s = r->s;
 
+    ASSERT_INVARIANTS(groups_violation(r));
     measure(r);
     watch_space(r);
     if (r->n_pgs && env_now(s->env) >= MIN(r->full_at, r->quick_at)) {

@@ -8,6 +8,7 @@
  */
 #include "storage/stripes/repair/fragment_repair.h"
 
+#include "common/base/invariant.h"
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
@@ -87,10 +88,15 @@ static enum urgency urgency_of(const struct membership *m)
     return m->endangered ? URGENCY_ENDANGERED : URGENCY_MOVE;
 }
 
+static bool awaits_attempt(const struct membership *m)
+{
+    return !m->running && (m->uncounted || m->damaged || !m->complete);
+}
+
 /* This follows every change of what it looks at, unless the group is running. */
 static void requeue(struct fragment_repair *r, struct membership *m)
 {
-    if (!m->running && (m->uncounted || m->damaged || !m->complete))
+    if (awaits_attempt(m))
         work_queue_put(&r->queue, &m->place, urgency_of(m), m->retry_at, env_now(r->s->env));
     else
         work_queue_remove(&r->queue, &m->place);
@@ -490,6 +496,13 @@ static int worker(struct fiber *f, void *arg)
     return 0;
 }
 
+static const char *groups_violation(const struct fragment_repair *r)
+{
+    for (uint32_t i = 0; i < r->n; i++)
+        REQUIRE(work_queue_has(&r->groups[i].place) == awaits_attempt(&r->groups[i]));
+    return NULL;
+}
+
 void fragment_repair_tick(struct storage_server *s)
 {
     struct fragment_repair *r = s->stripes->repair;
@@ -500,6 +513,7 @@ void fragment_repair_tick(struct storage_server *s)
         return;
     if (r->unsaved && !r->saving && now >= r->save_at)
         (void)fiber_start(&s->fibers, save, r); /* The next tick makes up for a failure, here and below. */
+    ASSERT_INVARIANTS(groups_violation(r));
     review_endangered(r);
     for (uint32_t i = r->workers; i < WORKERS_MAX && next_group(r) && work_left(&budget); i++)
         (void)fiber_start(&s->fibers, worker, r);
