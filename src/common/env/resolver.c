@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements resolver.h with getaddrinfo() and one thread for each query. */
 #include "common/env/resolver.h"
+#include "common/host/helpers.h"
 
 #include <arpa/inet.h>
 #include <netdb.h>
@@ -286,14 +287,6 @@ struct resolver_query *resolver_query_free(struct resolver_query *a)
 
 /* ---- many queries ---- */
 
-static int64_t now_ms(void)
-{
-    struct timespec ts;
-
-    clock_gettime(CLOCK_MONOTONIC, &ts);
-    return (int64_t)ts.tv_sec * 1000 + ts.tv_nsec / 1000000;
-}
-
 /* Collects the results of finished queries. Returns the number that are still pending. */
 static uint32_t collect(struct resolver_query **asks, uint32_t n, struct host_addresses *ret)
 {
@@ -311,7 +304,7 @@ void resolver_resolve_all(const char *const *hosts, uint32_t n, uint32_t timeout
 {
     struct pollfd event = {.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK), .events = POLLIN};
     struct resolver_query **asks = tc_calloc(n + 1, sizeof(struct resolver_query *));
-    int64_t end = now_ms() + timeout_ms, left;
+    int64_t end = (int64_t)monotonic_ms() + timeout_ms, left;
     uint32_t next = 0, under_way;
     eventfd_t count;
 
@@ -324,7 +317,7 @@ void resolver_resolve_all(const char *const *hosts, uint32_t n, uint32_t timeout
             asks[next] = resolver_query_new(hosts[next], event.fd);
             under_way += asks[next] != NULL;
         }
-        left = end - now_ms();
+        left = end - (int64_t)monotonic_ms();
         if (under_way == 0 || left <= 0)
             break;
         if (poll(&event, 1, (int)left) > 0)

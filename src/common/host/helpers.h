@@ -18,6 +18,11 @@ char *pool_copy(struct wire_arena *pool, const void *data, size_t n);
 void *array_grow(void *array, size_t n, size_t size);
 uint64_t monotonic_ns(void);
 
+static inline uint64_t monotonic_ms(void)
+{
+    return monotonic_ns() / NS_PER_MS;
+}
+
 /* The entries of a directory, sorted by name. */
 struct listing {
     struct listed {

@@ -26,6 +26,7 @@
 
 #include "common/base/log.h"
 #include "common/base/text.h"
+#include "common/host/helpers.h"
 #include "csi/request.h"
 #include "csi/server/call_internal.h"
 
@@ -57,14 +58,6 @@ static size_t n_services;
 static struct job *jobs; /* in the order of arrival */
 static bool draining;
 static void (*forget_connections)(void);
-
-uint64_t dispatch_now_ns(void)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
-}
 
 void dispatch_init(void (*forget)(void))
 {
@@ -110,7 +103,7 @@ static const char *escape(const char *text, const char *also, char out[static GR
 static void log_outcome(const struct job *job, enum grpc_code code, const char *error)
 {
     const char *name = job->method ? strrchr(job->method->path, '/') + 1 : "background";
-    uint64_t ms = (dispatch_now_ns() - job->arrived_ns) / NS_PER_MS;
+    uint64_t ms = (monotonic_ns() - job->arrived_ns) / NS_PER_MS;
     char subject[GRPC_STATUS_MAX], why[GRPC_STATUS_MAX];
 
     (void)escape(job->lock ? job->lock : "", "\"\\", subject);
@@ -146,7 +139,7 @@ static void job_free(struct job *job)
     if (!job->method) {
         owner->background_runs = false;
         if (period_s)
-            owner->background_due_ns = MIN(owner->background_due_ns, dispatch_now_ns() + period_s * NS_PER_S);
+            owner->background_due_ns = MIN(owner->background_due_ns, monotonic_ns() + period_s * NS_PER_S);
     }
     if (job->call && job->call->wakes_background)
         owner->background_due_ns = 0;
@@ -183,7 +176,7 @@ static struct job *job_new(struct service_state *owner, const struct method *met
 {
     struct job *job = tc_malloc(sizeof *job);
 
-    *job = (struct job){.owner = owner, .method = method, .arrived_ns = dispatch_now_ns(), .deadline_ns = NEVER};
+    *job = (struct job){.owner = owner, .method = method, .arrived_ns = monotonic_ns(), .deadline_ns = NEVER};
     DL_APPEND(jobs, job);
     return job;
 }
@@ -358,7 +351,7 @@ static uint64_t run_background_jobs(uint64_t now)
 
 uint64_t dispatch_run(void)
 {
-    uint64_t now = dispatch_now_ns(), next = NEVER;
+    uint64_t now = monotonic_ns(), next = NEVER;
     struct job *job, *following;
 
     reap();

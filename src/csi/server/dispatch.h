@@ -9,7 +9,6 @@
 /* The provisioner makes up to 100 calls at a time to create volumes, and as many to delete them. */
 #define WAITING_CALLS_MAX 256
 
-uint64_t dispatch_now_ns(void);
 /* Each new child calls @forget to free its copy of the server's connections. */
 void dispatch_init(void (*forget)(void));
 /* Makes the methods of @service known, and schedules its background job. */

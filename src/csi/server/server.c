@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "common/host/helpers.h"
 #include "csi/server/dispatch.h"
 
 #define LISTENERS_MAX 2
@@ -169,12 +170,12 @@ static void accept_client(const struct listener *l)
     struct client *c = fd < 0 ? NULL : free_slot();
 
     if (c) {
-        *c = (struct client){l, grpc_connection_new(&hooks, c), fd, dispatch_now_ns()};
+        *c = (struct client){l, grpc_connection_new(&hooks, c), fd, monotonic_ns()};
     } else if (fd >= 0) {
         close(fd);
     } else if (errno != EAGAIN && errno != ECONNABORTED) {
         LOG_WARN("csi", "cannot accept a connection", "error=\"%s\"", strerror(errno));
-        accept_after_ns = dispatch_now_ns() + ACCEPT_PAUSE_NS;
+        accept_after_ns = monotonic_ns() + ACCEPT_PAUSE_NS;
     }
 }
 
@@ -183,7 +184,7 @@ static void receive(struct client *c)
     uint8_t data[16 << 10];
     ssize_t n = recv(c->fd, data, sizeof data, 0);
 
-    c->active_ns = dispatch_now_ns();
+    c->active_ns = monotonic_ns();
     if (n > 0 ? !grpc_connection_receive(c->connection, data, (size_t)n) : n == 0 || errno != EAGAIN)
         close_client(c);
 }
@@ -231,7 +232,7 @@ static void serve_once(uint64_t until_ns)
 {
     struct pollfd fds[CLIENTS_MAX + LISTENERS_MAX + 1];
     struct client *polled[CLIENTS_MAX];
-    uint64_t now = dispatch_now_ns(), wait_ns;
+    uint64_t now = monotonic_ns(), wait_ns;
     bool accepts = accept_after_ns <= now;
     size_t n = 0;
 
@@ -280,8 +281,8 @@ int server_run(void)
         uint64_t next_ns = dispatch_run();
 
         if (stopping) {
-            stop_ns = MIN(stop_ns, dispatch_now_ns() + STOP_GRACE_NS);
-            if (!dispatch_drain() || stop_ns <= dispatch_now_ns())
+            stop_ns = MIN(stop_ns, monotonic_ns() + STOP_GRACE_NS);
+            if (!dispatch_drain() || stop_ns <= monotonic_ns())
                 break;
         }
         serve_once(MIN(next_ns, stop_ns));

@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "common/host/helpers.h"
 #include "common/host/mountinfo.h"
 #include "control/control.h"
 #include "fuse/takeover/held_mount.h"
@@ -51,14 +52,6 @@ struct holder {
     bool said_waiting;
 };
 
-static uint64_t now_ms(void)
-{
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / NS_PER_MS;
-}
-
 TC_NORETURN static void refuse(const struct holder *h, const char *why)
 {
     _exit(cli_failed(h->cli, "cannot take over the mount on %s: %s. To replace it, stop its users and unmount it",
@@ -72,7 +65,7 @@ static void pause_for(struct holder *h, long ms)
 
     if (signo > 0 && signo != SIGCHLD && !h->leave_at_ms) {
         LOG_INFO("fuse", "exiting as soon as another process serves the mount", "signal=%d", signo);
-        h->leave_at_ms = now_ms() + (h->opt->linger_s ? h->opt->linger_s : LINGER_S) * 1000;
+        h->leave_at_ms = monotonic_ms() + (h->opt->linger_s ? h->opt->linger_s : LINGER_S) * 1000;
     }
     if (!h->child || waitpid(h->child, &status, WNOHANG) <= 0)
         return;
@@ -273,7 +266,7 @@ static void step_inside(struct holder *h)
         take_over(h);
     } else if (h->leave_at_ms && serving != h->child) {
         _exit(CLI_OK);
-    } else if (h->leave_at_ms && now_ms() < h->leave_at_ms) {
+    } else if (h->leave_at_ms && monotonic_ms() < h->leave_at_ms) {
         role_announce(h->mount.memory, ROLE_RETIRING, h->child);
     } else if (h->leave_at_ms) {
         LOG_WARN("fuse", "no other process has taken over; flushing and unmounting", "mount=%s", h->what.mountpoint);

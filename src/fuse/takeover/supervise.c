@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "common/host/helpers.h"
 #include "common/host/takeover_memory.h"
 #include "common/host/mountinfo.h"
 #include "control/control.h"
@@ -49,14 +50,6 @@ struct supervisor {
     bool last_try;  /* the installed program was started because the supervisor's own cannot take over any more */
     bool there;     /* The current daemon has reported that it serves the mount. */
 };
-
-static uint64_t now_ms(void)
-{
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
 
 /* ---- the daemon's side ------------------------------------------------------------------------------------------------- */
 
@@ -87,7 +80,7 @@ void supervisor_mounted(const struct supervisor_link *k, int fuse)
 
 void supervisor_record(struct supervisor_link *k, const char *mountpoint)
 {
-    struct tercet_record r = {.mounted_ms = now_ms()};
+    struct tercet_record r = {.mounted_ms = monotonic_ms()};
     struct mountinfo m;
 
     if (k->record < 0)
@@ -148,7 +141,7 @@ static void start(struct supervisor *s, const char *program, char why)
     int pair[2];
 
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) {
-        s->start_at = now_ms() + LOOK_MS;
+        s->start_at = monotonic_ms() + LOOK_MS;
         return;
     }
     s->pid = fork();
@@ -165,7 +158,7 @@ static void start(struct supervisor *s, const char *program, char why)
         (void)close(s->talk);
     s->talk = pair[0];
     s->there = false;
-    s->started = now_ms();
+    s->started = monotonic_ms();
     s->start_at = s->pid < 0 ? s->started + LOOK_MS : 0;
     s->pid = s->pid < 0 ? 0 : s->pid;
     if (s->pid && s->leaving)
@@ -212,7 +205,7 @@ TC_NORETURN static void die_of(int signo)
 
 static void daemon_died(struct supervisor *s)
 {
-    uint64_t now = now_ms();
+    uint64_t now = monotonic_ms();
 
     s->pid = 0;
     s->quick++;
@@ -339,7 +332,7 @@ TC_NORETURN static void run(struct supervisor *s)
 {
     for (;;) {
         struct pollfd p[2] = {{.fd = s->signals, .events = POLLIN}, {.fd = s->talk, .events = POLLIN}};
-        uint64_t now = now_ms();
+        uint64_t now = monotonic_ms();
         int wait = LOOK_MS, n;
 
         if (!s->pid)
@@ -349,11 +342,11 @@ TC_NORETURN static void run(struct supervisor *s)
             on_word(s);
         if (p[0].revents)
             on_signal(s);
-        if (!s->pid && now_ms() >= s->start_at)
+        if (!s->pid && monotonic_ms() >= s->start_at)
             start(s, "/proc/self/exe", 'd');
         else if (n == 0 && s->pid && s->fuse >= 0)
             look(s);
-        if (s->pid && s->fuse >= 0 && !s->there && now_ms() > s->started + BEGIN_MS)
+        if (s->pid && s->fuse >= 0 && !s->there && monotonic_ms() > s->started + BEGIN_MS)
             (void)kill(s->pid, SIGKILL);
     }
 }
@@ -382,7 +375,8 @@ int supervise_record_new(const char *dev, uint64_t mounted_ms)
 
 void supervise_adopted(const struct supervised *what, int fuse, int memory, const char *dev)
 {
-    struct supervisor s = {.s = what, .fuse = fuse, .memory = memory, .talk = -1, .record = supervise_record_new(dev, now_ms())};
+    struct supervisor s = {.s = what, .fuse = fuse, .memory = memory, .talk = -1,
+                           .record = supervise_record_new(dev, monotonic_ms())};
     sigset_t set;
 
     supervise_block_signals(&set, NULL);
@@ -405,7 +399,7 @@ void supervise(const struct supervised *what, struct supervisor_link *ret)
     supervise_block_signals(&set, &was);
     s.signals = signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
     s.record = memfd_create(TERCET_RECORD, MFD_CLOEXEC);
-    s.started = now_ms();
+    s.started = monotonic_ms();
     s.pid = s.signals < 0 ? -1 : fork();
     if (s.pid <= 0) {
         (void)sigdelset(&set, SIGCHLD);
