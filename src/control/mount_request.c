@@ -24,6 +24,8 @@ int mount_request_from(int fd, int source, uint16_t type, const void *req, void 
         memcpy(m.body + m.len, &proof, sizeof proof); /* Mounts of earlier releases neither give nor need one. */
     if (ioctl(fd, TERCET_IOC_TRASH, &m) < 0)
         return 1;
+    if (!res)
+        return m.status;
     memset(res, 0, schema_of(type, WIRE_REPLY)->size); /* A successful reply may have no body. */
     if (m.status || m.len == 0)
         return m.status;

@@ -12,8 +12,9 @@
 #include "control/mount_path.h"
 
 /*
- * Sends @req, a message of the given @type, through the directory @fd. Returns 0 with the reply in @res, which is valid until the next
- * request; 1 with errno set if the ioctl failed; or a negative error. After -E2BIG, ask for fewer items. Only the main thread may call it.
+ * Sends @req, a message of the given @type, through the directory @fd. Returns 0 with the reply in @res, which may be NULL and is
+ * valid until the next request; 1 with errno set if the ioctl failed; or a negative error. After -E2BIG, ask for fewer items. Only the main
+ * thread may call it.
  */
 int mount_request(int fd, uint16_t type, const void *req, void *res);
 /* The same for a request that names a second open directory, such as the @source of a clone. */

@@ -118,12 +118,14 @@ const char *capability_problem(const Csi__V1__VolumeCapability *c)
     return NULL;
 }
 
+bool capability_only_reads(const Csi__V1__VolumeCapability *c)
+{
+    return c->access_mode->mode == ACCESS_MODE(SINGLE_NODE_READER_ONLY) || c->access_mode->mode == ACCESS_MODE(MULTI_NODE_READER_ONLY);
+}
+
 uint64_t capability_attributes(const Csi__V1__VolumeCapability *c)
 {
-    bool reads = c->access_mode->mode == ACCESS_MODE(SINGLE_NODE_READER_ONLY) ||
-        c->access_mode->mode == ACCESS_MODE(MULTI_NODE_READER_ONLY);
-
-    return options_of(c).attributes | (reads ? MOUNT_ATTR_RDONLY : 0);
+    return options_of(c).attributes | (capability_only_reads(c) ? MOUNT_ATTR_RDONLY : 0);
 }
 
 const char *capability_context(const Csi__V1__VolumeCapability *c)

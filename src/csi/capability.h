@@ -15,6 +15,7 @@ bool capability_is_complete(const Csi__V1__VolumeCapability *c);
 /* Returns NULL if @c is complete and supported, and otherwise a message. It never quotes the value of a mount flag, which may be secret. */
 const char *capability_problem(const Csi__V1__VolumeCapability *c);
 
+bool capability_only_reads(const Csi__V1__VolumeCapability *c);
 /* The MOUNT_ATTR_ flags that the supported capability @c asks for through its access mode and its mount flags. */
 uint64_t capability_attributes(const Csi__V1__VolumeCapability *c);
 /* The SELinux label that the supported capability @c asks for with context=, or NULL. */

@@ -43,6 +43,6 @@ csi_lib = static_library('tc_csi', csi_messages[0], csi_messages[1], files(
   'target.c',
   'unowned.c',
   'volume.c',
-), override_options: cold_code, dependencies: [status_dep, nghttp2_dep, protobuf_c_dep])
+), override_options: cold_code, dependencies: [control_dep, nghttp2_dep, protobuf_c_dep])
 csi_dep = declare_dependency(link_with: csi_lib, sources: csi_messages[1],
-  dependencies: [status_dep, nghttp2_dep, protobuf_c_dep])
+  dependencies: [control_dep, nghttp2_dep, protobuf_c_dep])

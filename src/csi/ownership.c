@@ -107,12 +107,11 @@ int ownership_unfence_deleted(struct call *call, const char *path)
 /* The kubelet passes only a claim's first access mode. The others are in the context or, since that is immutable, in an attribute. */
 static const char *shared_setting(const struct volume *v, const Csi__V1__NodePublishVolumeRequest *q)
 {
+    const char *shared = sharing_in_context(q);
     char value[16] = "";
 
-    for (size_t i = 0; i < q->n_volume_context; i++) {
-        if (strcmp(q->volume_context[i]->key, CONTEXT_SHARED) == 0)
-            return q->volume_context[i]->value;
-    }
+    if (shared)
+        return shared;
     return !id_is_static(v->id) && fgetxattr(v->guard, SHARED_ATTRIBUTE, value, sizeof(value) - 1) > 0 ? tc_strdup(value) : "";
 }
 

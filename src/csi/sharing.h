@@ -17,5 +17,7 @@
 const char *capabilities_sharing(Csi__V1__VolumeCapability *const *capabilities, size_t n);
 /* Returns why a node could not honor the supported capabilities in this order, or NULL. */
 const char *capabilities_order_problem(Csi__V1__VolumeCapability *const *capabilities, size_t n);
+/* Returns the value of CONTEXT_SHARED, or NULL if the context has none. */
+const char *sharing_in_context(const Csi__V1__NodePublishVolumeRequest *req);
 /* If the context says that the volume is shared, changes the access mode of the request's supported capability to ReadWriteMany. */
 void sharing_apply(const Csi__V1__NodePublishVolumeRequest *req);

@@ -29,6 +29,7 @@
 #include "csi/controller/tree.h"
 #include "csi/ids.h"
 #include "csi/ownership.h"
+#include "namespace/journal_rule.h"
 
 #define ENTRY_INEXACT "+inexact"
 /* A file that seems older than this has outlived TRASH_SCRATCH_NS, even if the clocks differ a little. */
@@ -64,15 +65,11 @@ static void delete_own_snapshots(int dir)
  */
 static unsigned journal_suffixes(const char *name)
 {
-    char rest[NAME_MAX + 1], *suffix;
+    struct journal_name rest = journal_name_parse(wire_str_of(name), S_IFREG);
     unsigned n = 0;
 
-    (void)snprintf(rest, sizeof rest, "%s", name);
-    for (; (suffix = strrchr(rest, '-')); n++) {
-        if (strcmp(suffix, "-journal") != 0 && strcmp(suffix, "-wal") != 0 && strcmp(suffix, "-shm") != 0)
-            break;
-        *suffix = '\0';
-    }
+    for (; rest.kind != JOURNAL_NONE; n++)
+        rest = journal_name_parse(rest.database, S_IFREG);
     return n;
 }
 
