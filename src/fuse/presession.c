@@ -113,7 +113,7 @@ static void placeholder_begin(struct tc_mount *m, struct pending_request *t)
     op.kind = r.size ? FOP_READ : w.size ? FOP_WRITE : FOP_PLAIN;
     op.off = op.zeroed = r.size ? r.offset : w.offset;
     op.len = r.size ? r.size : w.size;
-    t->placeholder = memcpy(tc_malloc(sizeof(op)), &op, sizeof(op));
+    t->placeholder = tc_memdup(&op, sizeof(op));
     if (op.truncates)
         DL_APPEND(m->early_truncations, t->placeholder);
     else

@@ -168,7 +168,7 @@ static void attr_copy(struct tc_client *c, struct attr *to, const struct attr *f
         memcpy(h, from->horizons.items, from->horizons.n * sizeof(*h));
     }
     if (source.n && source.n <= EXTRAS_MAX)
-        extras = (struct wire_bin){memcpy(tc_malloc(source.n), source.p, source.n), source.n};
+        extras = (struct wire_bin){tc_memdup(source.p, source.n), source.n};
     c->extras_bytes += (uint64_t)extras.n - to->extras.n;
     if (extras.n > to->extras.n)
         evict_for_new(c);

@@ -47,7 +47,7 @@ void takeover_save_size(const struct inode *i)
 
 static struct lease_record *record_on_heap(const struct lease_record *from)
 {
-    return memcpy(tc_malloc(sizeof(*from)), from, sizeof(*from));
+    return tc_memdup(from, sizeof(*from));
 }
 
 struct lease_record *lease_record_new(struct tc_client *c, struct inode *i, const struct lease_record *init)

@@ -54,6 +54,11 @@ char *tc_strdup(const char *s)
     return p;
 }
 
+void *tc_memdup(const void *p, size_t size)
+{
+    return p ? memcpy(tc_malloc(MAX(size, (size_t)1)), p, size) : NULL;
+}
+
 char *tc_asprintf(const char *fmt, ...)
 {
     va_list ap;

@@ -50,6 +50,7 @@ void *tc_malloc(size_t size);
 void *tc_aligned(size_t alignment, size_t size); /* alignment: a power of two */
 void *tc_realloc(void *p, size_t size);
 char *tc_strdup(const char *s);
+void *tc_memdup(const void *p, size_t size); /* Returns NULL if @p is NULL. */
 /* printf into a new string. Returns: caller frees with free(). */
 char *tc_asprintf(const char *fmt, ...) TC_PRINTF(1, 2);
 

@@ -274,7 +274,7 @@ static int layout_take(struct classes *c, const struct layout_table *t, const st
             return -TC_E_BAD_MESSAGE;
     } else if (old && old->changed == t->changed) {
         *l = *old;
-        l->groups = memcpy(tc_malloc(l->n_groups * sizeof(*l->groups)), old->groups, l->n_groups * sizeof(*l->groups));
+        l->groups = tc_memdup(old->groups, l->n_groups * sizeof(*l->groups));
     } else {
         return -TC_E_STALE_MAP;
     }

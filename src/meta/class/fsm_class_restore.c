@@ -37,11 +37,6 @@ static void holders_adopt(struct fsm *f, const struct map *m)
     wire_arena_fini(&arena);
 }
 
-static void *copy_of(const void *items, size_t size)
-{
-    return size ? memcpy(tc_malloc(size), items, size) : NULL;
-}
-
 void classes_adopt(struct fsm *f, const struct map *newer)
 {
     struct classes *c;
@@ -56,9 +51,9 @@ void classes_adopt(struct fsm *f, const struct map *newer)
         holders_adopt(f, newer);
     free(c->kinds);
     *c = *newer->classes;
-    c->kinds = copy_of(newer->classes->kinds, c->n_kinds * sizeof(*c->kinds));
+    c->kinds = tc_memdup(newer->classes->kinds, c->n_kinds * sizeof(*c->kinds));
     for (struct layout *l = c->layouts; l < c->layouts + c->n_layouts; l++)
-        l->groups = copy_of(l->groups, l->n_groups * sizeof(*l->groups));
+        l->groups = tc_memdup(l->groups, l->n_groups * sizeof(*l->groups));
     if (newer->pgs)
         return;
     if (fsm_layout_exceeding(f, f->genesis.n))

@@ -17,11 +17,6 @@
 #define SMALL_GROUPS 4096u
 #define SMALL_NODES 64u
 
-static void *copy_of(const void *p, size_t n, size_t size)
-{
-    return p ? memcpy(tc_calloc(n + 1, size), p, n * size) : NULL;
-}
-
 static void copy_free(const void *p)
 {
     free((void *)p);
@@ -29,7 +24,7 @@ static void copy_free(const void *p)
 
 static struct placement_task task_copy(const struct placement_task *t)
 {
-    struct placement_store *stores = copy_of(t->stores, t->n_stores, sizeof(*stores));
+    struct placement_store *stores = tc_memdup(t->stores, t->n_stores * sizeof(*stores));
     struct placement_task copy = *t;
 
     for (uint32_t i = 0; i < t->n_stores; i++) {
@@ -37,11 +32,11 @@ static struct placement_task task_copy(const struct placement_task *t)
         stores[i].endpoint = tc_strdup(stores[i].endpoint);
     }
     copy.stores = stores;
-    copy.pgs = copy_of(t->pgs, t->pg_count, sizeof(*t->pgs));
-    copy.why = copy_of(t->why, t->pg_count, sizeof(*t->why));
-    copy.former = copy_of(t->former, t->pg_count, sizeof(*t->former));
-    copy.quorums = copy_of(t->quorums, t->pg_count, sizeof(*t->quorums));
-    copy.outdated = copy_of(t->outdated, t->pg_count, sizeof(*t->outdated));
+    copy.pgs = tc_memdup(t->pgs, t->pg_count * sizeof(*t->pgs));
+    copy.why = tc_memdup(t->why, t->pg_count * sizeof(*t->why));
+    copy.former = tc_memdup(t->former, t->pg_count * sizeof(*t->former));
+    copy.quorums = tc_memdup(t->quorums, t->pg_count * sizeof(*t->quorums));
+    copy.outdated = tc_memdup(t->outdated, t->pg_count * sizeof(*t->outdated));
     return copy;
 }
 

@@ -226,7 +226,7 @@ static void reconcile(struct fiber *f, struct meta_server *s, struct recovery *r
 
 static void recover(struct fiber *f, struct meta_server *s, void *arg)
 {
-    struct recovery *r = fiber_hold(f, recovery_free, memcpy(tc_malloc(sizeof *r), arg, sizeof *r));
+    struct recovery *r = fiber_hold(f, recovery_free, tc_memdup(arg, sizeof *r));
 
     r->job = f;
     HASH_ADD(hh, s->lead->recoveries, ino, sizeof(r->ino), r);
