@@ -32,5 +32,7 @@ uint32_t state_versions(struct fsm *f, uint64_t file, struct state_version *ret,
 bool state_is(struct fsm *f, uint64_t state, uint64_t file, const struct inode *in);
 
 /* ---- fsm_clone_tree.c ---- */
+/* Gives the new inode @clone the data of @from, which the frozen @state keeps. */
+void inode_share_data(struct fsm *f, struct inode *clone, const struct inode *from, struct inode *state);
 /* Creates a nameless clone of @from, an inode in a snapshot. Returns NULL, and changes nothing, if a limit forbids that. */
 struct inode *inode_cloned(struct fsm *f, const struct inode *from, enum state_use use, struct work_budget *budget);

@@ -130,6 +130,13 @@ static struct inode *inode_like(struct fsm *f, const struct inode *from)
     return in;
 }
 
+void inode_share_data(struct fsm *f, struct inode *clone, const struct inode *from, struct inode *state)
+{
+    clone->epoch++;
+    base_set(f, clone, state, from->size);
+    clone->base.blocks = from->blocks + from->base.blocks;
+}
+
 struct inode *inode_cloned(struct fsm *f, const struct inode *from, enum state_use use, struct work_budget *budget)
 {
     struct inode *state = NULL, *in;
@@ -140,11 +147,8 @@ struct inode *inode_cloned(struct fsm *f, const struct inode *from, enum state_u
             return NULL;
     }
     in = inode_like(f, from);
-    if (state) {
-        in->epoch++;
-        base_set(f, in, state, from->size);
-        in->base.blocks = from->blocks + from->base.blocks;
-    }
+    if (state)
+        inode_share_data(f, in, from, state);
     return in;
 }
 

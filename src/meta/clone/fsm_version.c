@@ -86,11 +86,8 @@ struct inode *version_clone(struct fsm *f, const struct inode *in)
     struct inode *clone = inode_like(f, in);
 
     ASSERT(!in->has_lease && (state || !in->size || f->io_error));
-    if (state) {
-        clone->epoch++;
-        base_set(f, clone, state, in->size);
-        clone->base.blocks = in->blocks + in->base.blocks;
-    }
+    if (state)
+        inode_share_data(f, clone, in, state);
     return clone;
 }
 

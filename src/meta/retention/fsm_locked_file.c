@@ -3,9 +3,9 @@
 #include "meta/retention/retention_int.h"
 #include "meta/versions/version_rows.h"
 #include "meta/fsm/fsm_resend.h"
+#include "namespace/s3_access.h"
 
-#define S3_RECORD "user.tercet.s3" /* DISK_FORMAT.md describes its lines. */
-#define S3_RECORD_ACL "acl: "
+#define XATTR_S3_RECORD_ACL "acl: "
 #define S3_ACL_MAX 32U /* bytes of its value */
 
 bool file_is_locked(const struct fsm *f, const struct inode *in)
@@ -46,7 +46,7 @@ static struct slice fixed_line(struct slice *record)
         const size_t n = end ? (size_t)(end - start) + 1 : record->len;
 
         *record = slice_of(start + n, record->len - n);
-        if (n < strlen(S3_RECORD_ACL) || memcmp(start, S3_RECORD_ACL, strlen(S3_RECORD_ACL)) != 0)
+        if (n < strlen(XATTR_S3_RECORD_ACL) || memcmp(start, XATTR_S3_RECORD_ACL, strlen(XATTR_S3_RECORD_ACL)) != 0)
             return slice_of(start, n);
     }
     return slice_of("", 0);
@@ -66,12 +66,12 @@ static bool same_but_for_acl(struct slice a, struct slice b)
 /* Readers ignore the whole record if one line is malformed, or if there are too many. */
 static bool has_plain_acl(struct slice record)
 {
-    const size_t prefix = strlen(S3_RECORD_ACL);
+    const size_t prefix = strlen(XATTR_S3_RECORD_ACL);
     unsigned lines = 0;
 
     for (const char *at = record.data, *end = at + record.len, *stop; at < end; at = stop + 1) {
         stop = memchr(at, '\n', (size_t)(end - at));
-        if ((size_t)(end - at) >= prefix && memcmp(at, S3_RECORD_ACL, prefix) == 0) {
+        if ((size_t)(end - at) >= prefix && memcmp(at, XATTR_S3_RECORD_ACL, prefix) == 0) {
             if (!stop || ++lines > 1 || (size_t)(stop - at) - prefix - 1 >= S3_ACL_MAX)
                 return false;
             for (const char *c = at + prefix; c < stop; c++) {
@@ -90,7 +90,7 @@ int locked_check_xattr(struct fsm *f, const struct inode *in, struct wire_str na
     struct kv_value old = {0};
     bool same;
 
-    if (!file_is_locked(f, in) || name.n != strlen(S3_RECORD) || memcmp(name.p, S3_RECORD, name.n) != 0)
+    if (!file_is_locked(f, in) || name.n != strlen(XATTR_S3_RECORD) || memcmp(name.p, XATTR_S3_RECORD, name.n) != 0)
         return 0;
     (void)row_get(f, key_xattr(in->ino, name), &old);
     same = same_but_for_acl(value_slice(&old), slice_of(value.p, value.n)) &&

@@ -73,13 +73,10 @@ void retention_waits(struct meta_op *op)
 {
     const struct retention_req *req = op->msg;
 
-    lease_recall_s(op->s->lead->leases, &op->lease, req->ino, 0, RECALL_ALL, wire_str_of(""), env_now(op->s->env));
-    (void)op_wait_x(op, req->ino, RECALL_ALL);
+    op_recall_all(op, req->ino);
     recall_delegation(op->s, op, req->ino);
-    if (req->op == RETENTION_WRITE_ONCE && op->asked != req->ino) { /* in one round, which a busy client cannot prolong */
-        op->asked = req->ino;
-        (void)delegations_recall(op->s, op, req->ino);
-    }
+    if (req->op == RETENTION_WRITE_ONCE)
+        op_recall_delegations_once(op, req->ino);
 }
 
 /* ---- write-once directories ---- */

@@ -637,6 +637,10 @@ void op_tell_owners(struct meta_op *op);
  * await size recovery, for @op. True if it has to wait. kind: RECALL_ASK, DOWNGRADE, ALL.
  */
 bool op_wait_x(struct meta_op *op, uint64_t ino, uint32_t kind);
+/* Recalls every lease on @ino, also the sender's, for an operation that has no session. */
+void op_recall_all(struct meta_op *op, uint64_t ino);
+/* Recalls the delegations below @dir in one round, so that a client that keeps creating directories cannot prolong the wait. */
+void op_recall_delegations_once(struct meta_op *op, uint64_t dir);
 /* Whoever has that X gives it back; a dead one's size is recovered. @op waits for it; NULL: nobody does. */
 void x_downgrade(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f);
 void x_recall(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f, uint32_t kind); /* the same, or all */

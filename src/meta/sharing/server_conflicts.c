@@ -251,6 +251,19 @@ bool op_wait_x(struct meta_op *op, uint64_t ino, uint32_t kind)
     return true;
 }
 
+void op_recall_all(struct meta_op *op, uint64_t ino)
+{
+    lease_recall_s(op->s->lead->leases, &op->lease, ino, 0, RECALL_ALL, wire_str_of(""), env_now(op->s->env));
+    (void)op_wait_x(op, ino, RECALL_ALL);
+}
+
+void op_recall_delegations_once(struct meta_op *op, uint64_t dir)
+{
+    if (op->asked != dir)
+        (void)delegations_recall(op->s, op, dir);
+    op->asked = dir;
+}
+
 /* Waits until no other session holds a read or write lease on the inode. */
 static void wait_alone(struct meta_op *op)
 {

@@ -513,17 +513,27 @@ static bool is_spare(const struct fsm *f, const struct snapshot *s)
     return s->state == SNAPSHOT_LIVE && s->scheduled && !snapshot_is_locked(f, s) && has_newer_scheduled(f->past, s);
 }
 
+/* Returns the first spare snapshot from the position *@at on, or NULL. It advances *@at, and puts the command that drops it in @ret. */
+static const struct snapshot *next_spare(const struct fsm *f, uint32_t *at, struct cmd_schedule *ret)
+{
+    while (f->past && *at < f->past->n) {
+        const struct snapshot *s = f->past->list[(*at)++];
+
+        if (is_spare(f, s)) {
+            *ret = (struct cmd_schedule){.dir = s->dir, .drop = s->k};
+            return s;
+        }
+    }
+    return NULL;
+}
+
 bool fsm_schedule_spare_on(struct fsm *f, unsigned kinds, uint32_t *cursor, struct cmd_schedule *ret)
 {
     const struct work_budget budget = work_budget();
-    uint32_t i = f->past ? snapshot_from(f->past, *cursor) : 0;
+    uint32_t at = f->past ? snapshot_from(f->past, *cursor) : 0;
+    const struct snapshot *s;
 
-    for (*cursor = 0; f->past && i < f->past->n && !*cursor; i++) {
-        const struct snapshot *s = f->past->list[i];
-
-        if (!is_spare(f, s))
-            continue;
-        *ret = (struct cmd_schedule){.dir = s->dir, .drop = s->k};
+    for (*cursor = 0; !*cursor && (s = next_spare(f, &at, ret));) {
         if (s->dir == INO_ROOT || fsm_class_uses(f, s->dir, kinds)) /* The root contains the data of every class. */
             return true;
         *cursor = work_left(&budget) ? 0 : s->k + 1;
@@ -533,15 +543,7 @@ bool fsm_schedule_spare_on(struct fsm *f, unsigned kinds, uint32_t *cursor, stru
 
 bool fsm_schedule_spare(const struct fsm *f, struct cmd_schedule *ret)
 {
-    for (uint32_t i = 0; f->past && i < f->past->n; i++) {
-        const struct snapshot *s = f->past->list[i];
-
-        if (!is_spare(f, s))
-            continue;
-        *ret = (struct cmd_schedule){.dir = s->dir, .drop = s->k};
-        return true;
-    }
-    return false;
+    return next_spare(f, &(uint32_t){0}, ret) != NULL;
 }
 
 uint64_t schedule_next(const struct fsm *f, uint64_t after)

@@ -52,12 +52,6 @@ bool versioning_refuses(struct meta_server *s, const struct request *q)
     return r < 0;
 }
 
-static void recall_all(struct meta_op *op, uint64_t ino)
-{
-    lease_recall_s(op->s->lead->leases, &op->lease, ino, 0, RECALL_ALL, wire_str_of(""), env_now(op->s->env));
-    (void)op_wait_x(op, ino, RECALL_ALL);
-}
-
 /* The operation has no session, so this recalls the sender's leases too. */
 void versioning_waits(struct meta_op *op)
 {
@@ -65,15 +59,13 @@ void versioning_waits(struct meta_op *op)
     uint64_t dir;
 
     if (req->op == VERSIONING_SET) {
-        recall_all(op, req->bucket);
-        if (op->asked != req->bucket) /* One round is enough, and a client that keeps creating directories cannot prolong it. */
-            (void)delegations_recall(op->s, op, req->bucket);
-        op->asked = req->bucket;
+        op_recall_all(op, req->bucket);
+        op_recall_delegations_once(op, req->bucket);
         return;
     }
     for (unsigned i = 0; i < ARRAY_SIZE(op->named); i++) {
         if (op->named[i] && i == 0 && (req->op == VERSIONING_PUT || req->op == VERSIONING_KEEP)) /* Its attributes change. */
-            recall_all(op, op->named[i]);
+            op_recall_all(op, op->named[i]);
         else if (op->named[i])
             (void)op_wait_x(op, op->named[i], RECALL_ALL);
     }
