@@ -70,14 +70,22 @@ static void submit(struct backups *b, struct env_job *job)
 
 /* ---- receiving ---- */
 
+static void partial_delete(struct backups *b)
+{
+    char *path = tc_asprintf("%s/" BACKUP_PARTIAL, b->dir);
+
+    vfs_close(TAKE(b->transfer.file));
+    (void)!vfs_unlink(b->s->vfs, path); /* There may be none. */
+    free(path);
+}
+
 static int partial_open(struct backups *b)
 {
     struct transfer *t = &b->transfer;
     char *path = tc_asprintf("%s/" BACKUP_PARTIAL, b->dir);
     int r = vfs_make_dir(b->s->vfs, b->dir);
 
-    vfs_close(TAKE(t->file));
-    (void)!vfs_unlink(b->s->vfs, path); /* Truncating an abandoned transfer would free all of it at once. */
+    partial_delete(b); /* Truncating an abandoned transfer would free all of it at once. */
     dump_check_fini(&b->read_back);
     if (r == 0)
         backup_files_drop_leftovers(b->s->vfs, b->dir);
@@ -87,15 +95,6 @@ static int partial_open(struct backups *b)
         r = vfs_open(b->s->vfs, path, VFS_RDWR | VFS_CREATE | VFS_TRUNC | VFS_GROWS, &t->file);
     free(path);
     return r;
-}
-
-static void partial_delete(struct backups *b)
-{
-    char *path = tc_asprintf("%s/" BACKUP_PARTIAL, b->dir);
-
-    vfs_close(TAKE(b->transfer.file));
-    (void)!vfs_unlink(b->s->vfs, path); /* There may be none. */
-    free(path);
 }
 
 static int piece_write(struct backups *b, const struct backup_put_req *req)
