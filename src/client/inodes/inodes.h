@@ -413,7 +413,7 @@ struct read_stream {
     uint64_t breaks;      /* of the lease under which it last read */
     uint64_t under_lease; /* bytes that it has read under that lease */
     uint64_t debt;        /* bytes that were fetched for it in vain, less half of what it has read since */
-    struct pace pace;
+    struct recent_bytes pace;
     uint64_t deepest; /* the largest window that it has had, in chunks */
 };
 

@@ -191,7 +191,7 @@ static void stream_advance(struct tc_client *c, struct tc_file *file, uint64_t o
     s->next = MAX(s->next, s->last_end);
     s->under_lease += len;
     s->debt -= MIN(s->debt, (len + 1) / 2);
-    pace_add(&s->pace, c->link.quorum, len);
+    recent_bytes_add(&s->pace, c->link.quorum, len);
 }
 
 /* The window in chunks. It grows only while all that is fetched ahead, here and by the kernel, is less than the application has read. */

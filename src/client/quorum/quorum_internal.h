@@ -231,7 +231,7 @@ struct qrelay {
     uint64_t unfinished_bytes;          /* of the writes that have no quorum yet, repairs aside */
     uint64_t turns;
     struct transits transits; /* from sending to a relay's receipt */
-    struct pace pace;         /* of the data that has reached relays */
+    struct recent_bytes pace; /* of the data that has reached relays */
     struct env_timer timer;
     uint64_t tick_at;
     bool tick_skipped;

@@ -164,7 +164,7 @@ static void relay_has_data(struct qwrite_op *o, struct qitem *relay, const struc
     relay->role = QROLE_DIRECT;
     o->relay.receipt_at = env_now(o->op.q->env);
     path_worked(o->op.q, FROM_CLIENT, relay->store);
-    pace_add(&o->op.q->relay.pace, o->op.q, bytes_of(o));
+    recent_bytes_add(&o->op.q->relay.pace, o->op.q, bytes_of(o));
     set_stage(o, RELAY_TO_RECIPIENTS);
     for (unsigned i = 0; i < o->op.n_items; i++) {
         struct qitem *it = &o->op.items[i];

@@ -126,7 +126,7 @@ void transits_add(struct transits *t, uint64_t ns)
 }
 
 /* At a steady rate, this decay leaves exactly what is moved in one period. */
-void pace_add(struct pace *p, const struct quorum *q, uint64_t bytes)
+void recent_bytes_add(struct recent_bytes *p, const struct quorum *q, uint64_t bytes)
 {
     uint64_t now = env_now(q->env), period = PACE_ROUNDS * quorum_round_trip(q);
 

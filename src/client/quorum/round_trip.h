@@ -15,7 +15,7 @@ struct transits {
 
 /* The bytes that a stream has moved in the last few round trips. A window of that size grows until the link or the application limits
  * the stream, and keeps the queue of a slow link short. It is 0 on a local network. */
-struct pace {
+struct recent_bytes {
     uint64_t bytes, at;
 };
 
@@ -27,4 +27,4 @@ uint64_t quorum_allowance(const struct quorum *q);
 void quorum_time_metadata(struct quorum *q, uint64_t ns);
 
 void transits_add(struct transits *t, uint64_t ns);
-void pace_add(struct pace *p, const struct quorum *q, uint64_t bytes);
+void recent_bytes_add(struct recent_bytes *p, const struct quorum *q, uint64_t bytes);
