@@ -74,9 +74,7 @@ void os_env_allow_inline_jobs(struct env *e);
 /* The key file of this process (own_key.h) was made or changed just now: do not wait until it is looked at. */
 void os_env_look_key(struct env *e);
 
-/* Ports connected from now on hold no messages (OS_ENV_HOLD_MS): what was taken has a connection, so it need not be sent twice. */
-void os_env_hold_nothing(struct env *e);
-/* The same of one port, before anything is sent. Does nothing in another kind of env. */
+/* Makes @port hold no messages for a connection (OS_ENV_HOLD_MS). Call it before sending. It does nothing in another kind of env. */
 void os_port_hold_nothing(struct net_port *port);
 /* Whether the peer of this connected port has a different key, as the last handshake showed. False in another kind of env. */
 bool os_port_key_refused(struct net_port *port);

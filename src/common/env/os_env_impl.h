@@ -118,7 +118,6 @@ struct os_env {
 
     struct os_keys *keys; /* os_keys.h */
 
-    uint64_t hold_ns; /* for a connection being made */
     struct os_host *names;
     int names_fd; /* while there are names */
     uint32_t n_asks;

@@ -718,7 +718,7 @@ static int connect_to(struct os_port *p, const char *host)
     if (zmq_connect(p->socket, address) < 0)
         return os_socket_error();
     strcpy(p->address, address);
-    p->hold_until = p->holds_nothing ? 0 : env_now(p->base.env) + os_env_of(p->base.env)->hold_ns;
+    p->hold_until = p->holds_nothing ? 0 : env_now(p->base.env) + OS_ENV_HOLD_MS * NS_PER_MS;
     os_port_mark_dirty(p);
     return 0;
 }
@@ -773,7 +773,7 @@ int os_net_connect(struct env *env, const char *endpoint, net_on_msg_fn *fn, voi
         return r;
     p->windows = window_new(0);
     e->now_valid = false;
-    p->hold_until = env_now(env) + e->hold_ns;
+    p->hold_until = env_now(env) + OS_ENV_HOLD_MS * NS_PER_MS;
     if (!host_is_numeric(host, &f)) {
         p->name = os_host_get(e, host);
         os_host_refresh(e, p->name); /* A port for a single request may be closed before it has any doubt. */
@@ -829,14 +829,8 @@ void os_port_hold_nothing(struct net_port *port)
     p->hold_until = 0;
 }
 
-void os_env_hold_nothing(struct env *env)
-{
-    os_env_of(env)->hold_ns = 0;
-}
-
 int os_net_init(struct os_env *e)
 {
-    e->hold_ns = OS_ENV_HOLD_MS * NS_PER_MS;
     e->zmq = zmq_ctx_new();
     if (!e->zmq)
         return tc_error_from_errno(zmq_errno());

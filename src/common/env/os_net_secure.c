@@ -253,7 +253,7 @@ static void hold_for_key(struct secure_port *p)
 {
     link_free(&p->now);
     p->plain = false;
-    p->hold_until = now_of(p) + p->keys->env->hold_ns;
+    p->hold_until = now_of(p) + OS_ENV_HOLD_MS * NS_PER_MS;
     if (!p->next.tls)
         try_at(p, now_of(p));
 }
@@ -493,7 +493,7 @@ static int connected_send(struct secure_port *p, struct buf *head, struct buf *p
         const bool connected = os_net_stands(p->raw);
 
         if (connected) /* Only the handshake is missing. */
-            p->hold_until = now + p->keys->env->hold_ns;
+            p->hold_until = now + OS_ENV_HOLD_MS * NS_PER_MS;
         if (connected || !p->unsent_at || now >= p->unsent_at + NO_PEER_NS)
             hello(p);
     }
@@ -838,7 +838,7 @@ int os_secure_connect(struct env *env, const char *endpoint, net_on_msg_fn *fn, 
         return r;
     }
     p->raw->on_reset = on_raw_reset;
-    p->hold_until = now_of(p) + p->keys->env->hold_ns;
+    p->hold_until = now_of(p) + OS_ENV_HOLD_MS * NS_PER_MS;
     if (!p->plain)
         hello(p);
     *ret_port = &p->base;
