@@ -134,7 +134,8 @@ struct tercet_snapdir {
 
 /*
  * On any directory: proof that the caller has it open. A request of TERCET_IOC_TRASH that is followed by the proof, in @body after @len
- * bytes, may name that directory and those below it (fuse/caller/confine.h). A proof is valid for the same user until the daemon is replaced.
+ * bytes, may name that directory and those below it (fuse/caller/confine.h). A proof is valid for the same user until the daemon is
+ * replaced.
  */
 struct tercet_proof {
     uint64_t ino;

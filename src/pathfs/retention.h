@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The requests about retention locks, in the form that waits on a fiber. common/wire/messages/retention.h describes them and their errors. */
+/*
+ * The requests about retention locks, in the form that waits on a fiber. common/wire/messages/retention.h describes them and their errors.
+ */
 #pragma once
 
 #include "common/wire/messages/retention.h"

@@ -3,8 +3,8 @@
  * Finds everything that `tercet scrub PATH` and `tercet verify PATH` have to check, and keeps account of what they could not.
  *
  * The live files come from the mount, which flushes them and knows the names that the leader has not got yet. The files in snapshots, in
- * the trash and among noncurrent versions follow, and come from the leader (admin/inspect/history_walk.h). Whatever cannot be reached is recorded
- * as left out, and the walk continues.
+ * the trash and among noncurrent versions follow, and come from the leader (admin/inspect/history_walk.h). Whatever cannot be reached is
+ * recorded as left out, and the walk continues.
  */
 #pragma once
 

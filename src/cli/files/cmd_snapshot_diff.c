@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tercet snapshot diff DIR OLD NEW: lists the paths that were added, removed, changed and renamed between two snapshots of a directory, in
- * sorted order, as text or JSON. The comparison is the one that mirroring uses (mirror/plan/diff.h) and works through the mount. It uses the
- * cluster's index of changes if it can; --walk makes it compare every directory instead.
+ * sorted order, as text or JSON. The comparison is the one that mirroring uses (mirror/plan/diff.h) and works through the mount. It uses
+ * the cluster's index of changes if it can; --walk makes it compare every directory instead.
  */
 #include <fcntl.h>
 

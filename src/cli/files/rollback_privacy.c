@@ -171,7 +171,8 @@ void privacy_limit_top(struct run *x, struct stat *was, struct restore_limits *l
     bool keeps_owner_out;
 
     if (!is_closed_top(x) ||
-        (x->r->restored + x->r->moved <= l->place->notes->counted && !dir_admits_more(&l->place->notes->access, fd_path(l->fd[SAVED], saved))))
+        (x->r->restored + x->r->moved <= l->place->notes->counted &&
+         !dir_admits_more(&l->place->notes->access, fd_path(l->fd[SAVED], saved))))
         return;
     keeps_owner_out = was->st_uid != l->place->notes->access.uid && was->st_uid != geteuid() && geteuid() == 0;
     if (!keeps_owner_out && !(was->st_mode & OTHERS))

@@ -226,7 +226,8 @@ static int restore_schedule(const struct restorer *t, int fd, const char *path, 
     if (lock.lock)
         cli_note(t->context->cli, "%s %s", cli_quote(path), cli_keep(protection_schedule_note(lock.lock, lock.keep_s)));
     for (size_t i = 0; i < ARRAY_SIZE(settings_periods); i++)
-        *kept[i] = json_is_string(json_object_get(schedule, settings_periods[i])) ? SCHEDULE_ALL : (uint32_t)json_u64(schedule, settings_periods[i], 0);
+        *kept[i] = json_is_string(json_object_get(schedule, settings_periods[i])) ?
+            SCHEDULE_ALL : (uint32_t)json_u64(schedule, settings_periods[i], 0);
     return refused("snapshot schedule", mount_request(fd, MSG_SNAPSHOT, &req, &res));
 }
 

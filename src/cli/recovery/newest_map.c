@@ -3,9 +3,9 @@
  * Finds the newest cluster map that the storage nodes have, by asking every known node and every further node that a reply names. The
  * commands that restore metadata need that map, because data may have moved since the metadata was saved (PROTOCOL 1.10).
  *
- * stores_newest_map() returns the map. stores_map_for_restore() lets meta/restore/restore_plan.c choose between the data placement of that map
- * and that of the saved metadata, explains a refusal, and encodes the result for the restore. saved_survey() uses the same search to list
- * the metadata backups and logs on every node that has a map (saved_metadata.h).
+ * stores_newest_map() returns the map. stores_map_for_restore() lets meta/restore/restore_plan.c choose between the data placement of that
+ * map and that of the saved metadata, explains a refusal, and encodes the result for the restore. saved_survey() uses the same search to
+ * list the metadata backups and logs on every node that has a map (saved_metadata.h).
  */
 #include <stdio.h>
 

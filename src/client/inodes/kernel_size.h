@@ -2,7 +2,8 @@
 /*
  * Keeps the file size that the kernel has cached in step with the real one when other clients change it. The client tracks bounds of the
  * kernel's size (size_bounds.h), and makes reads and attribute replies wait for an update whenever a wrong size could expose zeros or hide
- * data. The FUSE layer carries out such an *update* (fuse/pages/size_update.c), and a call stops waiting after a bounded number of attempts.
+ * data. The FUSE layer carries out such an *update* (fuse/pages/size_update.c), and a call stops waiting after a bounded number of
+ * attempts.
  *
  * A file that is open for reading and has lost its lease is *followed*: size_poll.c polls its size, because sendfile and splice stop at the
  * kernel's size without sending a request. kernel_size.c explains the rules. It also implements tc_attr_known() and the tc_size_

@@ -2,9 +2,9 @@
 /*
  * Implements tc_block_versions(), which returns the versions of a file's blocks in a snapshot without reading their data (PROTOCOL 18.2).
  * Mirrors, which replicate a tree elsewhere, use it to find changed blocks. The result consists of runs of equal versions
- * (common/wire/block_versions.h), in which holes and truncated blocks have the version 0. One call covers at most 32 chunks and 512 runs, and
- * the caller asks again for the rest. A file in a snapshot never changes and has no buffered data, so one quorum read for each chunk gives
- * the whole answer.
+ * (common/wire/block_versions.h), in which holes and truncated blocks have the version 0. One call covers at most 32 chunks and 512 runs,
+ * and the caller asks again for the rest. A file in a snapshot never changes and has no buffered data, so one quorum read for each chunk
+ * gives the whole answer.
  */
 #include "client/inodes/fetch.h"
 #include "client/ops/ops.h"

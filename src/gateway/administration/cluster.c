@@ -2,8 +2,8 @@
 /*
  * The gateway's table of administration routes, and the handlers that only report status: /health, ok-to-stop (whether some hosts can be
  * stopped safely), and the documents for the cluster, its nodes, metadata servers, mounts, clocks, repairs and checkpoints. They are
- * answered from the status cache (admin/query/status_cache.h). A document that needs a leader waits for an election, and fails with 503 if none
- * is elected. The routes that change the cluster are in cluster_actions.c.
+ * answered from the status cache (admin/query/status_cache.h). A document that needs a leader waits for an election, and fails with 503 if
+ * none is elected. The routes that change the cluster are in cluster_actions.c.
  */
 #include <string.h>
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The routes that are served from the cluster's cached statistics (admin/query/status_cache.h). /metrics, in Prometheus format or as JSON, adds
- * this gateway's HTTP and S3 counters to those of the cluster. /api/v1/tradeoffs is the report of `tercet tradeoffs`; a POST to it first
- * runs a 64 MiB benchmark. /api/v1/history serves the dashboard's charts (metrics_history.h), and /api/v1/top says who is causing
+ * The routes that are served from the cluster's cached statistics (admin/query/status_cache.h). /metrics, in Prometheus format or as JSON,
+ * adds this gateway's HTTP and S3 counters to those of the cluster. /api/v1/tradeoffs is the report of `tercet tradeoffs`; a POST to it
+ * first runs a 64 MiB benchmark. /api/v1/history serves the dashboard's charts (metrics_history.h), and /api/v1/top says who is causing
  * load.
  */
 #include <stdio.h>

@@ -5,7 +5,7 @@
 #include "common/wire/messages/losses.h"
 #include "meta/feature.h"
 
-/* ---- fsm/fsm_losses.c ---- */
+/* ---- fsm_losses.c ---- */
 int op_losses(struct fsm *f, const struct loss_list *cmd);
 uint64_t fsm_losses_stamp(struct fsm *f);
 /* The result lives in @arena. */

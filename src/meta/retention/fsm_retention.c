@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Applies the requests that set locks (common/wire/messages/retention.h, PROTOCOL 21.5): on a file, on an upload, and as a directory's default. */
+/*
+ * Applies the requests that set locks (common/wire/messages/retention.h, PROTOCOL 21.5): on a file, on an upload, and as a directory's
+ * default.
+ */
 #include "meta/fsm/standing.h"
 #include "meta/retention/retention_int.h"
 #include "meta/snapshot/saved_protection.h"

@@ -29,7 +29,10 @@ bool retention_is_running(const struct fsm *f, struct retention r);
 /* Whether the key of @session has the governance right. The cluster key has it, and so does a session without a key. */
 bool retention_may_govern(const struct fsm *f, uint64_t session);
 
-/* The checks change nothing, and return 0 or an error from common/wire/messages/retention.h. This one is for a default retention or a schedule. */
+/*
+ * The checks change nothing, and return 0 or an error from common/wire/messages/retention.h. This one is for a default retention or a
+ * schedule.
+ */
 int retention_check_period(const struct fsm *f, uint32_t mode, uint64_t keep_s);
 /* Checks that @session may replace @from with @to. Either may be none. */
 int retention_check_change(const struct fsm *f, uint64_t session, struct retention from, struct retention to, bool bypass_governance);

@@ -10,8 +10,8 @@
 
 bool snapshot_is_locked(const struct fsm *f, const struct snapshot *s);
 /*
- * Applies a request that has a lock and no schedule. Besides those in common/wire/messages/retention.h, the errors are NOENT, and BUSY for a
- * snapshot that a mirror has to delete at its source.
+ * Applies a request that has a lock and no schedule. Besides those in common/wire/messages/retention.h, the errors are NOENT, and BUSY for
+ * a snapshot that a mirror has to delete at its source.
  */
 int snapshot_lock_apply(struct fsm *f, const struct snapshot_req *req);
 /*

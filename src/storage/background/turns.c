@@ -72,7 +72,8 @@ static bool chunk_may_start(const struct turn *t)
 static bool stripe_may_start(const struct turn *t)
 {
     const struct lane *lane = lane_of(t);
-    const uint64_t paced = window(t->s) / (SPAN_CHUNKS / 2 * PACE_ONE), affordable = MIN(t->s->cfg.memory.reads / STRIPE_BYTES, STRIPES_MAX);
+    const uint64_t paced = window(t->s) / (SPAN_CHUNKS / 2 * PACE_ONE);
+    const uint64_t affordable = MIN(t->s->cfg.memory.reads / STRIPE_BYTES, STRIPES_MAX);
     const bool unpaced = t->kind == TURN_URGENT_ROUND || t == lane->turns; /* Urgent turns must not starve a rebuild. */
 
     return !lane->slots || lane->slots < (unpaced ? affordable : MIN(paced, affordable));

@@ -2,8 +2,8 @@
 /*
  * This node's former replicas: what it still has of the placement groups that it has left, or is rejoining (PROTOCOL 6.5 and 6.12).
  *
- * recovery_group.c passes each of their chunks to former_remove_chunk(), which deletes it only if the group does not need it (retire.h). A pass
- * that has kept a chunk is repeated, at growing intervals. Heartbeats report what is left, so that a drain ends only when the node is
+ * group_chunks.c passes each of their chunks to former_remove_chunk(), which deletes it only if the group does not need it (retire.h). A
+ * pass that has kept a chunk is repeated, at growing intervals. Heartbeats report what is left, so that a drain ends only when the node is
  * empty, and so that the status can name a node that keeps chunks.
  */
 #include "common/base/log.h"

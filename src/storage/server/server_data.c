@@ -320,7 +320,7 @@ static bool reads_data(const struct request *q, const struct read_item *it)
     return it->data && !(q->type == MSG_VERIFY && recovery_has_verified(q->s, &(struct chunk_key){it->pg, it->ino, it->index, 0}));
 }
 
-/* Also serves VERIFY (verify.h in common/wire). */
+/* Also serves VERIFY (repair/verify.h). */
 void handle_read(struct request *q)
 {
     struct storage_server *s = q->s;

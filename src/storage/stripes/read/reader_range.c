@@ -135,7 +135,8 @@ static uint32_t judge_sources(struct range *r)
     uint32_t expected = r->have;
 
     for (struct source *src = r->sources; src < r->sources + r->n_sources; src++) {
-        const enum read_prospect p = src->state == ASKED ? peer_read_prospect(r->x->s, src->store, src->asked_at, READER_SLOW_NS) : READ_LATE;
+        const enum read_prospect p =
+            src->state == ASKED ? peer_read_prospect(r->x->s, src->store, src->asked_at, READER_SLOW_NS) : READ_LATE;
 
         if (p == READ_HOPELESS)
             source_end(r, src, -TC_E_DEADLINE, NULL, NULL);
