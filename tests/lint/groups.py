@@ -26,10 +26,11 @@ ALLOWED: dict[str, list[str]] = {
         'meta/server/server_recovery.c reconcile_window', 'meta/restore/server_salvage.c survey',
         'meta/restore/fsm_risk.c range_risk fsm_risk_scan', 'storage/server/server_damaged_chunks.c', 'storage/server/server_data.c',
         'storage/server/server_digests.c', 'storage/server/server_relay.c', 'storage/server/server_survey.c',
-        'storage/server/server_unclean.c', 'storage/stripes/encode/finder_batch.c settle_chunk', 'storage/stripes/encode/seal.c seal_chunk'],
+        'storage/server/server_unclean.c', 'storage/stripes/encode/finder_batch.c settle_chunk',
+        'storage/stripes/encode/seal.c seal_chunk'],
     'They repair and move replicas. recovery_holders.c does the bookkeeping for holder groups.': [
         'storage/repair/compare_*.c', 'storage/repair/file_gaps.c', 'storage/repair/heal.c', 'storage/repair/joined.c',
-        'storage/repair/look.c',
+        'storage/repair/group_*', 'storage/repair/look.c',
         'storage/repair/recovery.c', 'storage/repair/recovery_former.c', 'storage/repair/recovery_group.c', 'storage/repair/refill*.c',
         'storage/repair/retire.c', 'storage/repair/scrub*.c', 'storage/rescue/rescue.c pass', 'storage/rescue/rescue_replicas.c hand_over'],
     'Holder groups have no replication factor, and are never narrowed.': [

@@ -12,39 +12,33 @@ root, raft_lib = sys.argv[1:3]
 client_lib = os.path.join(os.path.dirname(raft_lib), '../client/libtc_client.a')
 os.chdir(root)
 
-# What a directory of src may include. A lower one never includes a higher one.
-LAYERS = {
-    'common': {'common'},
-    'raft': {'raft', 'common'},
-    'namespace': {'namespace', 'common'},
-    'meta': {'meta', 'namespace', 'raft', 'common'},
-    'storage': {'storage', 'common'},
-    'client': {'client', 'namespace', 'common'},
-    'fuse': {'fuse', 'client', 'namespace', 'common'},
-    'pathfs': {'pathfs', 'client', 'namespace', 'common'},
-    'lib': {'lib', 'pathfs', 'client', 'namespace', 'common'},
-    'admin': {'admin', 'namespace', 'common'},
-    'gateway': {'gateway', 'admin', 'pathfs', 'client', 'namespace', 'common'},
-    'cli': {'cli', 'admin', 'client', 'namespace', 'common'},
-    'notify': {'notify', 'admin', 'namespace', 'common'},
-    'csi': {'csi', 'common'},
-}
-# The command also speaks to mounts, writes the gateway's users file, and works on the servers' directories.
-CLI_TOO = {'control/control.h', 'users/session.h', 'meta/fsm/fsm.h', 'meta/restore/fsm_recovery.h', 'meta/restore/restore_plan.h',
-           'meta/nodes/fsm_replication.h',
-           'meta/replica/kv_dump.h', 'meta/replica/replica.h',
-           'datadir/disk_info.h'}
+ARCHITECTURE = 'docs/internals/ARCHITECTURE.md'
+
+
+def read_layers():
+    """Maps each directory of src to those that it may include, which the diagram of the source tree shows."""
+    with open(ARCHITECTURE, encoding='utf-8') as f:
+        rows = re.findall(r'^(?: |\d) +(\w+) -+> (.*)$', f.read().partition('\n## Source tree\n')[2], re.M)
+    return {'common': {'common'}, **{name: {name, *re.findall(r'\w+', below)} for name, below in rows}}
+
+
+LAYERS = read_layers()
+# These dependencies are confined to one folder. Disaster recovery runs the metadata state machine on a stopped server's database.
+ONLY_FROM = {('cli', 'meta'): 'src/cli/recovery'}
 # What the files of one folder share among themselves. Others include its other headers.
 PRIVATE = re.compile(r'_(int|internal|impl)\.h$')
-# Repair and striping are work of the storage server, on its state.
-PRIVATE_TOO = {'src/storage/background': {'storage/server/server_int.h'},
-               'src/storage/repair': {'storage/server/server_int.h'}, 'src/storage/stripes': {'storage/server/server_int.h'},
-               'src/client/takeover': {'client/link/link_internal.h'}}
+# The subfolders of these share the private headers of their parent.
+SPLIT_SUBJECTS = ('src/fuse', 'src/storage/stripes')
+# Backups, repair and striping are work of the storage server, on its state.
+PRIVATE_TOO = {'src/storage/' + work: {'storage/server/server_int.h'}
+               for work in ('background', 'backup', 'repair', 'stripes', 'stripes/encode')}
+PRIVATE_TOO['src/storage/stripes'].add('storage/stripes/read/reader_int.h')
+PRIVATE_TOO['src/client/takeover'] = {'client/link/link_internal.h'}
 # Each feature of the metadata server extends both the state machine and the server.
-for feature in 'class', 'clone', 'events', 'keys', 'owners', 'quota', 'retention', 'snapshot', 'trash', 'versions':
+for feature in 'class', 'clone', 'events', 'keys', 'nodes', 'owners', 'quota', 'restore', 'retention', 'snapshot', 'trash', 'versions':
     PRIVATE_TOO['src/meta/' + feature] = {'meta/fsm/fsm_int.h', 'meta/server/server_internal.h'}
 # These folders hold one subject of the metadata server each, and work on its state.
-for subject in 'backup', 'clients', 'jobs', 'nodes', 'sharing', 'status':
+for subject in 'backup', 'clients', 'jobs', 'sharing', 'status':
     PRIVATE_TOO['src/meta/' + subject] = {'meta/server/server_internal.h'}
 # Parts of src/client, lowest first; operations are at the top. None includes a header of a higher one or uses its symbols.
 CLIENT = ('src/client/quorum', 'src/client', 'src/client/link', 'src/client/inodes', 'src/client/ops')
@@ -72,7 +66,7 @@ RAFT_SYMBOLS = re.compile(r'^(tc_(assert_fail|malloc|calloc|realloc|strdup|test_
 
 # Logic sees time, randomness, threads and files only through env.h (locks are
 # needed by its jobs); a main() may do as it likes.
-LOGIC = ('namespace', 'raft', 'meta', 'storage', 'client', 'pathfs', 'admin', 'gateway')
+LOGIC = ('namespace', 'raft', 'meta', 'datadir', 'storage', 'users', 'client', 'pathfs', 'admin', 'gateway')
 IMPURE = re.compile(r'(?<![\w.>])(time|clock_gettime|gettimeofday|rand|random|srand|srandom|drand48|getrandom'
                     r'|randombytes_\w+|sleep|usleep|nanosleep|pthread_create|fopen|open|openat|pread|pwrite|fsync'
                     r'|fdatasync|getpid)\(')
@@ -83,7 +77,7 @@ BANNED = re.compile(r'(?<![\w.>])(sprintf|vsprintf|gets|strtok|alloca|system|pop
 KEY_READ = re.compile(r'\b(json_(u64|text|object_getn?|unpack\w*))\(([^,]*)')
 KEY_READERS = (
     'src/common/base/json_any.h', 'src/common/status/',
-    'src/cli/mirror/', 'src/cli/setup/systemd_generator.c',  # the files and messages of mirrors
+    'src/mirror/', 'src/cli/mirror/', 'src/cli/setup/systemd_generator.c',  # the files and messages of mirrors
     'src/cli/recovery/cmd_recover.c', 'src/cli/recovery/cmd_salvage.c', 'src/cli/recovery/recover_report.c',  # the saved report
     'src/cli/cluster/cmd_ok_to_stop.c', 'src/cli/setup/join_replace.c', 'src/meta/status/server_uptime.c',  # sets
     'src/gateway/auth/', 'src/gateway/files/', 'src/gateway/s3/', 'src/gateway/upload/',  # request bodies and policies
@@ -99,8 +93,12 @@ PROC_READERS = ('src/fuse/caller/proc.c', 'src/fuse/takeover/held_mount.c', 'src
 
 LINE_MAX = 140  # the style asks for 100; this is where it hurts
 FILE_MAX = 1000
+FOLDER_MAX = 40
+# These folders also have this many files of the first release, which keep their places.
+FOLDER_EXTRA = {'src/client/inodes': 14, 'src/meta/fsm': 17, 'src/storage/chunks': 14}
 
 problems = {}
+dependencies = set()  # the pairs of components in which the first includes a header of the second
 
 
 def complain(check, where, what):
@@ -123,6 +121,10 @@ def without_comments(text):
     return re.sub(r'/\*.*?\*/|//[^\n]*|"(?:\\.|[^"\\\n])*"', blank, text, flags=re.S)
 
 
+def is_part_of(folder, owner):
+    return folder == owner or (owner in SPLIT_SUBJECTS and os.path.dirname(folder) == owner)
+
+
 def check_layers(path, text):
     room = path.split('/')[1]
     for n, line in enumerate(text.split('\n'), 1):
@@ -131,13 +133,29 @@ def check_layers(path, text):
             continue
         target = m.group(1)
         top = target.split('/')[0] if '/' in target else room
-        if top not in LAYERS[room] and not (room == 'cli' and target in CLI_TOO) and (room, target) != ('csi', 'control/control.h'):
-            complain('layers', f'{path}:{n}', f'src/{room} may not include {target}')
         folder = os.path.dirname(path)
-        if PRIVATE.search(target) and '/' in target and 'src/' + os.path.dirname(target) != folder and target not in PRIVATE_TOO.get(folder, ()):
+        dependencies.add((room, top))
+        if top not in LAYERS[room] or ONLY_FROM.get((room, top), folder) != folder:
+            complain('layers', f'{path}:{n}', f'{folder} may not include {target}')
+        owner = 'src/' + os.path.dirname(target)
+        if PRIVATE.search(target) and '/' in target and not is_part_of(folder, owner) and target not in PRIVATE_TOO.get(folder, ()):
             complain('layers', f'{path}:{n}', f'{target} is private to its folder')
         if room == 'raft' and top == 'common' and target not in RAFT_COMMON:
             complain('layers', f'{path}:{n}', f'the Raft core may not include {target}')
+
+
+def check_tree():
+    """The diagram has no arrow that the source lacks, and its arrows all point to later rows."""
+    rows = [*list(LAYERS)[1:], 'common']
+    for room, below in LAYERS.items():
+        for target in sorted(below - {room}):
+            if (room, target) not in dependencies:
+                complain('layers', ARCHITECTURE, f'src/{room} does not use src/{target}')
+            elif rows.index(target) < rows.index(room):
+                complain('layers', ARCHITECTURE, f'src/{room} uses src/{target}, which is above it')
+    for folder, _, files in os.walk('src'):
+        if len(files) > FOLDER_MAX + FOLDER_EXTRA.get(folder, 0):
+            complain('layers', folder, f'has {len(files)} files; group some of them by subject')
 
 
 def client_part(path):
@@ -281,7 +299,7 @@ def check_syncs():
     for path in sources('src'): # those that the switch, and so the table, does not reach
         with open(path, encoding='utf-8') as f:
             code = without_comments(f.read())
-        if os.path.basename(path) != 'vfs_posix.c' and not path.startswith(('src/cli/', 'src/csi/')):
+        if os.path.basename(path) != 'vfs_posix.c' and not path.startswith(('src/cli/', 'src/csi/', 'src/mirror/')):
             for m in re.finditer(r'(?<![\w.>])(fsync|fdatasync|sync_file_range|syncfs|sync)\(|\bO_D?SYNC\b(?=.*open)', code):
                 complain('syncs', f'{path}:{code.count(chr(10), 0, m.start()) + 1}', 'by-passes vfs_sync()')
 
@@ -311,6 +329,7 @@ def main():
             check_proc(path, text)
             check_purity(path, code)
         check_form(path, text, code)
+    check_tree()
     check_client_calls()
     check_raft_symbols()
     check_spelling()

@@ -29,8 +29,8 @@ CHECKS = [
     Check('routes', 'http-api.md', 'src/gateway/**/*.c', r'\{"[A-Z]+", "(/[\w/-]+)", ROLE_', r'[ `]%s(?:[`?]|/?[A-Z])|:7480%s', 30),
     Check('error codes', 'http-api.md', 'src/gateway/**/*.c', r'\b[45]\d\d, "(?!bad_)([a-z_]+)"', r'\| \d{3} \|.*`%s`', 60),
     Check('metrics', 'metrics.md', 'src/**/metrics*.c', r'metrics_family\(m, (?:\w+ \? )?"(\w+)"', r'`%s`', 20),
-    Check('metrics defined in tables', 'metrics.md', 'src/admin/metrics*.c', r'"((?:store|clock|mount|snapshot|file|read_vote)_\w+)"[,:]',
-          r'`%s`', 18),
+    Check('metrics defined in tables', 'metrics.md', 'src/admin/metrics/metrics*.c',
+          r'"((?:store|clock|mount|snapshot|file|read_vote)_\w+)"[,:]', r'`%s`', 18),
 ]
 
 

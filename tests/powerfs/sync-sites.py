@@ -22,7 +22,7 @@ QUICK = {'TERCET_SEGMENT_BYTES': str(1 << 20), 'TERCET_CHECKPOINT_MS': '700', 'T
 
 
 def sites_in_source():
-    for room in ('common', 'meta', 'storage'):
+    for room in ('common', 'datadir', 'meta', 'storage'):
         for path in sorted(glob.glob(os.path.join(SOURCE, room, '**', '*.c'), recursive=True)):
             name = os.path.basename(path)
             if name in ('vfs_posix.c', 'kv_mem.c'):
