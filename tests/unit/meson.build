@@ -13,6 +13,7 @@ unit_tests = {
   'test-journal': [common_dep, sim_dep],
   'test-sim': [common_dep, sim_dep],
   'common/test-block-device': [common_dep],
+  'common/test-tree-walk': [common_dep],
   'test-os-env': [common_dep],
   'common/test-inline-jobs': [common_dep],
   'common/test-resolver': [common_dep],
