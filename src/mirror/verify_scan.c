@@ -45,6 +45,7 @@ struct scan *scan_new(int top, uint32_t without, bool is_source)
 
     ASSERT(sodium_init() >= 0);
     s->pool.limit = SIZE_MAX;
+    s->walk.enters_binds = true;
     s->top = s->dir = top;
     s->without = without;
     s->is_source = is_source;
@@ -101,7 +102,8 @@ static int descend(struct scan *s)
 static int ascend(struct scan *s)
 {
     char *path = s->walk.depth > 1 ? walk_path(&s->walk, NULL) : NULL;
-    const int r = walk_leave(&s->walk) < 0 ? mirror_fail_as(FAIL_AGAIN, "%s was moved while it was being verified", cli_quote(path)) : 0;
+    const bool moved = walk_has_moved(&s->walk) || walk_leave(&s->walk) < 0;
+    const int r = moved ? mirror_fail_as(FAIL_AGAIN, "%s was moved while it was being verified", cli_quote(path)) : 0;
 
     free(path);
     return r;

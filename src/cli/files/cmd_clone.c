@@ -79,7 +79,7 @@ static int tree_failed(struct clone *c, int r)
 /* The path of the directory with the inode number @ino at or below @top, or NULL. The caller frees it. */
 static char *dir_path_of(const char *top, uint64_t ino)
 {
-    struct tree_walk w = {0};
+    struct tree_walk w = {.enters_binds = true};
     enum walk_step step = walk_begin(&w, open(top, O_PATH | O_DIRECTORY | O_CLOEXEC), top) == 0 ? WALK_ENTERED : WALK_END;
     struct walk_entry e;
     char *path;

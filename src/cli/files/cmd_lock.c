@@ -102,11 +102,11 @@ static int apply(const struct job *job, int dir, const char *name, const char *p
     return 0;
 }
 
-/* Visits the regular files below the directory @top, on the same mount. */
+/* Visits the regular files below the directory @top, in the same filesystem. */
 static int visit_below(const struct job *job, const char *top)
 {
     const bool wants_files = job->req.op != RETENTION_WRITE_ONCE;
-    struct tree_walk w = {0};
+    struct tree_walk w = {.enters_binds = true};
     struct walk_entry e;
     int status = walk_begin(&w, open(top, O_PATH | O_DIRECTORY | O_CLOEXEC), top);
 
@@ -131,7 +131,7 @@ static int visit_all(const struct job *job, const char *path)
     struct stat st;
     int status = 0;
 
-    if (stat(path, &st) < 0 && (errno != ENOENT || lstat(path, &st) < 0))
+    if (stat(path, &st) < 0 && lstat(path, &st) < 0)
         return cli_fail_on(job->cli, path, errno);
     if (S_ISREG(st.st_mode) && !wants_dir)
         return apply(job, AT_FDCWD, path, path, false);

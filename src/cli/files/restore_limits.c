@@ -268,7 +268,7 @@ static bool is_withheld(const char *path)
 
 static bool holds_withheld(const char *top)
 {
-    struct tree_walk w = {0};
+    struct tree_walk w = {.enters_binds = true};
     bool more = walk_begin(&w, open(top, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC), top) == 0, found = false;
 
     while (more && !found) {

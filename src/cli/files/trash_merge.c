@@ -147,7 +147,7 @@ static void enter(struct merge *above, const char *name, const char *path, bool 
     } else if (m.fd < 0) {
         failed(&m, "", "some of its deleted files may not have been restored", 1);
     } else {
-        if (check_same_mount(above->fd, m.fd) == -EXDEV)
+        if (walk_leaves_filesystem(above->fd, m.fd))
             m.report->left += n; /* another filesystem is mounted there */
         else
             merge_dir(&m, sources, n);

@@ -23,11 +23,20 @@ int check_same_mount(int a, int b)
     return is_same_mount(&here, &there) ? 0 : -EXDEV;
 }
 
-int walk_open(int dir, const char *name, struct stat *ret)
+bool walk_leaves_filesystem(int dir, int subdir)
+{
+    struct stat here, there;
+
+    return fstat(dir, &here) == 0 && fstat(subdir, &there) == 0 && here.st_dev != there.st_dev;
+}
+
+static int open_dir(int dir, const char *name, bool enters_binds, struct stat *ret)
 {
     int fd = openat(dir, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     int r = fd < 0 ? -errno : check_same_mount(dir, fd);
 
+    if (r == -EXDEV && enters_binds && !walk_leaves_filesystem(dir, fd))
+        r = 0;
     if (r == 0 && fstat(fd, ret) == 0)
         return fd;
     r = r < 0 ? r : -errno;
@@ -35,10 +44,15 @@ int walk_open(int dir, const char *name, struct stat *ret)
     return r < 0 ? r : -EIO;
 }
 
-/* Like walk_open(), but the directory has to be the inode @ino. */
-static int open_known(int dir, const char *name, uint64_t ino, struct stat *ret)
+int walk_open(int dir, const char *name, struct stat *ret)
 {
-    int fd = walk_open(dir, name, ret);
+    return open_dir(dir, name, false, ret);
+}
+
+/* Like open_dir(), but the directory has to be the inode @ino. */
+static int open_known(const struct tree_walk *w, int dir, const char *name, uint64_t ino, struct stat *ret)
+{
+    int fd = open_dir(dir, name, w->enters_binds, ret);
 
     if (fd < 0 || ret->st_ino == ino)
         return fd;
@@ -63,7 +77,7 @@ int walk_open_place(const struct tree_walk *w, const struct place *p, struct sta
         chain[--i] = p;
     fd = walk_open(w->top[LIVE], ".", ret);
     for (size_t i = 0; i < n && fd >= 0; i++) {
-        int next = open_known(fd, chain[i]->name, chain[i]->ino, ret);
+        int next = open_known(w, fd, chain[i]->name, chain[i]->ino, ret);
 
         close_fd(&fd);
         fd = next;
@@ -174,7 +188,8 @@ int walk_begin(struct tree_walk *w, int dir, const char *path)
 int walk_descend(struct tree_walk *w, const char *name)
 {
     struct stat st = {0};
-    const int fd = w->streams && w->depth >= WALK_STREAM_DEPTH_MAX ? -ELOOP : walk_open(walk_here(w)->fd[LIVE], name, &st);
+    const bool too_deep = w->streams && w->depth >= WALK_STREAM_DEPTH_MAX;
+    const int fd = too_deep ? -ELOOP : open_dir(walk_here(w)->fd[LIVE], name, w->enters_binds, &st);
 
     return fd < 0 ? fd : enter_single(w, name, fd, st.st_ino);
 }
@@ -236,12 +251,19 @@ static int open_by_names(const struct tree_walk *w, struct stat *ret)
         l--;
     fd = walk_open(l->fd[LIVE], ".", ret);
     while (fd >= 0 && l++ < walk_here(w)) {
-        const int next = open_known(fd, l->name, l->live_ino, ret);
+        const int next = open_known(w, fd, l->name, l->live_ino, ret);
 
         close_fd(&fd);
         fd = next;
     }
     return fd;
+}
+
+bool walk_has_moved(const struct tree_walk *w)
+{
+    struct stat st;
+
+    return w->depth > 1 && (fstatat(walk_here(w)->fd[LIVE], "..", &st, 0) < 0 || st.st_ino != walk_here(w)[-1].live_ino);
 }
 
 int walk_leave(struct tree_walk *w)
@@ -254,9 +276,9 @@ int walk_leave(struct tree_walk *w)
     child = &w->levels[--w->depth];
     l = w->depth ? walk_here(w) : NULL;
     if (l && l->has[SAVED] && l->fd[SAVED] < 0)
-        r = l->fd[SAVED] = open_known(child->fd[SAVED], "..", l->saved_ino, &st);
+        r = l->fd[SAVED] = open_known(w, child->fd[SAVED], "..", l->saved_ino, &st);
     if (l && l->has[LIVE] && l->fd[LIVE] < 0 && r >= 0) {
-        r = open_known(child->fd[LIVE], "..", l->live_ino, &st);
+        r = open_known(w, child->fd[LIVE], "..", l->live_ino, &st);
         r = l->fd[LIVE] = r >= 0 ? r : l->place ? walk_open_place(w, l->place, &st) : open_by_names(w, &st);
     }
     level_fini(child);

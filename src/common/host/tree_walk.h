@@ -4,7 +4,8 @@
  * drives the walk, and chooses which directories to enter. All walks follow the same rules:
  *
  * - Depth does not matter, because the walk uses neither recursion nor paths, and a bounded number of descriptors.
- * - It never follows a symbolic link or enters another mount, whatever happens to the tree meanwhile.
+ * - It never follows a symbolic link or leaves its filesystem, whatever happens to the tree meanwhile. It enters a bind mount of the same
+ *   filesystem only with `enters_binds`, which a walk that deletes or replaces files must not set.
  * - It returns only to the directory that it came from. If renames have made that unreachable, it ends with an error.
  *
  * A walk can also remember where each live directory was last seen (a place), so that one can be found by its inode number and opened
@@ -48,9 +49,9 @@ struct walk_level {
     void *context;      /* for the caller */
 };
 
-/* A walk of one tree starts zeroed, apart from `streams`. */
+/* A walk of one tree starts zeroed, apart from the first two members. */
 struct tree_walk {
-    bool streams;
+    bool streams, enters_binds;
     int read_error; /* the last -errno that has cut the listing of a streaming walk short */
     int top[SIDES]; /* for places */
     struct walk_level *levels;
@@ -71,6 +72,7 @@ struct walk_entry {
 bool is_same_mount(const struct statx *a, const struct statx *b);
 /* Returns 0 if the two descriptors belong to the same mount, -EXDEV if they do not, or another -errno. */
 int check_same_mount(int a, int b);
+bool walk_leaves_filesystem(int dir, int subdir);
 /* Opens the directory @name in @dir with O_PATH. Returns the descriptor or -errno; -EXDEV means that it is a mount point. */
 int walk_open(int dir, const char *name, struct stat *ret);
 /* Opens the live directory @p in the same way, starting from the top. Fails with -ESTALE if it is no longer there. */
@@ -91,6 +93,8 @@ bool walk_next(struct tree_walk *w, struct walk_entry *ret);
 void walk_repeat_saved(struct tree_walk *w);
 /* Makes a streaming walk read the current directory again. */
 void walk_rewind(struct tree_walk *w);
+/* Whether the current directory of a single tree has been moved out of the one from which the walk entered it. */
+bool walk_has_moved(const struct tree_walk *w);
 /* Returns to the parent. An error means that the parent can no longer be reached; then the walk is over. */
 TC_MUST_CHECK int walk_leave(struct tree_walk *w);
 

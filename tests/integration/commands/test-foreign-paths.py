@@ -66,6 +66,22 @@ def upgrade_all(c, count):
     assert said.count('cannot be upgraded') == count, said
 
 
+def bind_mounts(c, top):
+    """A bind mount of the same filesystem is not foreign, so commands that walk a tree include what is below it."""
+    sub = top + '/tree/sub'
+    os.makedirs(sub)
+    for name in ('kept', 'deleted'):
+        write(sub + '/' + name, 'data')
+    os.unlink(sub + '/deleted')
+    sh('sync %s && mount -i --bind %s %s' % (sub, sub, sub))
+    try:
+        assert sub + '/kept' in c.tercet('lock', 'show', '--recursive', top + '/tree').stdout
+        c.tercet('trash', 'restore', top + '/tree')
+        assert sorted(os.listdir(sub)) == ['deleted', 'kept']
+    finally:
+        sh('umount -i ' + sub)
+
+
 def main():
     need_fuse()
     need_root('mounting tmpfs')
@@ -86,6 +102,7 @@ def main():
         os.mkdir(other.path + '/d')
         for d in (c.dir + '/local', top + '/link', top + '/below', other.path + '/d'):
             check(c, d, m)
+        bind_mounts(c, top)
         upgrade_all(c, 200)
         with Cluster(metas=1) as second:  # These commands send inode numbers to the cluster of the configuration.
             d = second.start().mount('m').path

@@ -129,7 +129,9 @@ START_TEST(a_walk_returns_from_a_moved_directory)
 
     descend_to_the_bottom();
     path = walk_path(&w, NULL);
+    ck_assert(!walk_has_moved(&w));
     ck_assert_int_eq(rename(path, "moved"), 0);
+    ck_assert(walk_has_moved(&w));
     free(path);
     ck_assert_uint_eq(count_files(&last), SHALLOW);
     ck_assert_int_eq(last, WALK_END);
