@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements turns.h. The kinds that compete with each other share a *lane*, in which they wait in the order of their arrival. */
+/* Implements turns.h. The kinds that compete with each other share a *lane*, in which they wait by rank, and then by arrival. */
 #include "storage/background/turns.h"
 
 #include "storage/stripes/encode/pressure.h"
@@ -17,7 +17,7 @@ struct turn {
     struct storage_server *s;
     struct fiber *waiter; /* NULL once it has stopped waiting */
     enum turn_kind kind;
-    uint64_t began;
+    uint64_t rank, began;
     bool granted;
 };
 
@@ -179,18 +179,28 @@ static bool wait_for_grant(struct fiber *f, struct turn *t, bool (*gives_up)(voi
     }
 }
 
+static void lane_join(struct lane *lane, struct turn *t)
+{
+    struct turn *later = is_for_chunk(t->kind) ? lane->turns : NULL;
+
+    while (later && later->rank <= t->rank)
+        later = later->next;
+    DL_PREPEND_ELEM(lane->turns, later, t); /* This appends it if there is no later one. */
+}
+
 /* If the fiber is abandoned meanwhile, turns_close() frees the turn. */
-struct turn *turn_await(struct fiber *f, struct storage_server *s, enum turn_kind kind, bool (*gives_up)(void *arg), void *arg)
+struct turn *turn_await(struct fiber *f, struct storage_server *s, enum turn_kind kind, uint64_t rank, bool (*gives_up)(void *arg),
+                        void *arg)
 {
     struct turn *t = tc_malloc(sizeof(*t));
     struct lane *lane;
 
     ASSERT(kind < TURN_SCRUB);
-    *t = (struct turn){.s = s, .kind = kind};
+    *t = (struct turn){.s = s, .kind = kind, .rank = rank};
     lane = lane_of(t);
     if (kind == TURN_FRAGMENT || kind == TURN_URGENT_ROUND)
         s->stripes->shifts.suspended_until = env_now(s->env) + HURRY_NS;
-    DL_APPEND(lane->turns, t);
+    lane_join(lane, t);
     if (!wait_for_grant(f, t, gives_up, arg) ||
         (!is_for_chunk(kind) && fiber_sleep_until(f, kind == TURN_URGENT_ROUND ? 0 : lane->paused_until) < 0)) {
         turn_end(t);
@@ -207,7 +217,7 @@ int turn_take(struct fiber *f, struct storage_server *s, enum turn_kind kind)
 
     if (kind == TURN_SCRUB)
         return env_now(s->env) < s->turns->scrub_at ? fiber_sleep_until(f, s->turns->scrub_at) : fiber_yield(f);
-    t = turn_await(f, s, kind, NULL, NULL);
+    t = turn_await(f, s, kind, 0, NULL, NULL);
     if (!t)
         return -TC_E_CANCELLED;
     (void)fiber_hold(f, turn_end, t);

@@ -23,9 +23,10 @@ struct turn;
 TC_MUST_CHECK int turn_take(struct fiber *f, struct storage_server *s, enum turn_kind kind);
 /*
  * The same for a turn that is passed on to another fiber, and that ends with turn_end(). Returns NULL if the fiber is cancelled, or if
- * @gives_up (which may be NULL) is true when the fiber is woken.
+ * @gives_up (which may be NULL) is true when the fiber is woken. Among the turns for chunks, the lowest @rank goes first.
  */
-struct turn *turn_await(struct fiber *f, struct storage_server *s, enum turn_kind kind, bool (*gives_up)(void *arg), void *arg);
+struct turn *turn_await(struct fiber *f, struct storage_server *s, enum turn_kind kind, uint64_t rank, bool (*gives_up)(void *arg),
+                        void *arg);
 void turn_end(void *turn);
 /* Postpones the scrub's next turn by @ns, which its last read has cost at the configured rate. */
 void turn_charge_scrub(struct storage_server *s, uint64_t ns);

@@ -280,7 +280,7 @@ static bool wish_is_outdated(void *arg)
 static void start_next(struct pg_work *w)
 {
     struct turn_wish wish = {w, turn_kind_of(w)};
-    struct chunk_start start = {w, turn_await(w->f, w->r->s, wish.kind, wish_is_outdated, &wish)};
+    struct chunk_start start = {w, turn_await(w->f, w->r->s, wish.kind, w->serial, wish_is_outdated, &wish)};
 
     if (start.turn && fiber_start(w->f->set, settle_chunk, &start) < 0) {
         turn_end(start.turn);

@@ -30,6 +30,7 @@ struct pg_work {
     struct pg_work *prev, *next;
     struct fiber *f;
     uint64_t pg, epoch, map_epoch;
+    uint64_t serial; /* Older work gets its turns first, so endangered groups, which start first, are also complete first. */
     enum group_work kind;
     struct source sources[PG_VOTERS_MAX];
     uint32_t n_sources;

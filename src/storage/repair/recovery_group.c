@@ -16,6 +16,7 @@
 #include "storage/repair/group_work.h"
 
 #define PAGE_MAX 1024
+#define DUE_BYTES UINT64_C(120) /* the memory that is allowed for a listed chunk */
 
 static void work_free(void *work)
 {
@@ -87,6 +88,7 @@ static int work_run(struct fiber *f, void *arg)
     r->pgs[w->pg].former.needed = false;
     r->n_running++;
     r->n_dropping += w->kind == WORK_DROP;
+    w->serial = r->works ? r->works->prev->serial + 1 : 0;
     DL_APPEND(r->works, w);
     status = w->kind == WORK_COMPARE ? compare(w) : settle_all_ranges(w);
     if (status == 0 && w->undecided)
@@ -112,7 +114,8 @@ int group_start(struct recovery *r, uint64_t pg, enum group_work kind)
 /* Replicas list nearly the same chunks, so twice a page leaves room for their differences and the hash table. */
 uint32_t group_page_size(uint64_t memory_bytes)
 {
-    return (uint32_t)MIN(memory_bytes / (2 * sizeof(struct due) * PGS_AT_ONCE) + 1, (uint64_t)PAGE_MAX);
+    static_assert(sizeof(struct due) <= DUE_BYTES);
+    return (uint32_t)MIN(memory_bytes / (2 * DUE_BYTES * PGS_AT_ONCE) + 1, (uint64_t)PAGE_MAX);
 }
 
 void groups_map_changed(struct recovery *r)
