@@ -224,7 +224,8 @@ bool life_outages(uint64_t seed, bool verbose)
         follower_link_fails_one_way, election_fails,         follower_is_rolled_back, follower_restarts};
     struct cluster_options opt = {.seed = seed, .n_meta = seed % 2 ? 3 : 5, .n_store = 3, .zones = 3, .n = 3, .w = 2, .r = 2,
                                   .pg_count = 16, .ttl_ms = 60000, .verbose = verbose};
-    struct life_story l = {.c = cluster_new(&opt), .rng = sim_stream(seed, 1, 0), .servers = 3, .disks = {{1}, {2}, {3}}};
+    struct life_story l = {.c = cluster_new(&opt), .rng = sim_stream(seed, 1, 0), .servers = 3,
+                           .disks = {{.server = 1}, {.server = 2}, {.server = 3}}};
 
     if (life_start(&l))
         young_survivor_restarts(&l);
