@@ -6,7 +6,7 @@ struct local_call {
     struct fiber *f;
     struct env *env;
     struct env_task wake;
-    enum { CALL_READ, CALL_WRITE, CALL_OTHER } kind;
+    enum { CALL_NONE, CALL_READ, CALL_WRITE, CALL_DROP, CALL_PURGE } kind;
     int status;
     union {
         struct chunk_read_op read;
@@ -45,7 +45,6 @@ static struct local_call *call_new(struct fiber *f, uint32_t n_items)
     c->f = f;
     c->env = f->env;
     c->wake.fn = wake;
-    c->kind = CALL_OTHER;
     return fiber_hold(f, call_free, c);
 }
 
@@ -108,6 +107,7 @@ int local_drop(struct fiber *f, struct storage_server *s, struct chunk_key key)
 {
     struct local_call *c = call_new(f, 0);
 
+    c->kind = CALL_DROP;
     c->drop = (struct chunk_drop_op){.key = key, .done = on_dropped, .owner = c};
     return call_wait(f, chunk_store_drop(s->cs, &c->drop));
 }
@@ -121,6 +121,7 @@ int local_purge(struct fiber *f, struct storage_server *s, struct chunk_key key,
 {
     struct local_call *c = call_new(f, 0);
 
+    c->kind = CALL_PURGE;
     c->purge = (struct chunk_purge_op){.key = key, .spared = spared, .n_spared = n_spared, .done = on_purged};
     return call_wait(f, chunk_store_purge(s->cs, &c->purge));
 }
